@@ -1,9 +1,12 @@
-//! Selects the real build or, with `cfg(simulated)`, the simulation build.
+//! Decides whether this is the real build or the simulation build, and sets `cfg(simulated)` for the simulation build.
 //!
-//! `--cfg madsim` selects the simulation build; without it the build is real. In a checkout, `.cargo/config.toml` sets
-//! that flag for every build, including `cargo install --path`, which cannot use other flags. A release build of the
-//! server alone is therefore treated as real in a checkout. The `real` feature also selects the real build. It keeps
-//! the same flags, so that both builds share their compiled dependencies.
+//! The simulation build needs `--cfg madsim`. In a git checkout, `.cargo/config.toml` sets that flag for every build,
+//! even for `cargo install --path`, which cannot use other flags. So two cases count as the real build despite the
+//! flag:
+//!
+//! - a release build of only the server, in a checkout;
+//! - a build with the `real` feature. The compiler flags stay the same, so both builds share their compiled
+//!   dependencies.
 
 use std::env;
 

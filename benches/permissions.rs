@@ -11,22 +11,24 @@ use std::hint::black_box;
 use std::process::ExitCode;
 use std::time::Instant;
 
-/// Number of ranges granted to the user in the small case.
+/// Number of key ranges granted to the user in the case with few grants.
 const FEW_RANGES: usize = 10;
 const MANY_RANGES: usize = 10_000;
 
-/// Maximum cost of a check with [`MANY_RANGES`] ranges, as a multiple of the cost with [`FEW_RANGES`].
+/// Maximum time of a permission check with [`MANY_RANGES`] granted key ranges, as a multiple of the time with
+/// [`FEW_RANGES`].
 const RATIO_MAX: f64 = 3.0;
 
-/// Number of checks per measurement. Large enough to spread over many ranges, so that more than one lookup path is in
-/// the cache, and small enough that some measurements finish without being preempted.
+/// Number of permission checks per measurement. It is large enough that the checks hit many key ranges instead of
+/// repeating one cached lookup. It is small enough that some measurements finish without the thread being preempted.
 const CHECKS: usize = 2_000;
 
 /// Number of measurements. The minimum is reported, because other load on the machine can only make a measurement
 /// slower.
 const ROUNDS: usize = 1_000;
 
-/// A state in which `alice` is granted a number of disjoint ranges, and the range requests to check against that state.
+/// An auth state in which the user `alice` is granted disjoint key ranges, and the Range requests to check against that
+/// state.
 struct PermissionFixture {
     state: State,
     caller: Caller,
@@ -79,7 +81,7 @@ impl PermissionFixture {
         }
     }
 
-    /// Returns the mean duration of one check, in nanoseconds.
+    /// Returns the mean duration of one permission check, in nanoseconds.
     #[expect(
         clippy::cast_precision_loss,
         reason = "the count is small enough for an f64"

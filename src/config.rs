@@ -1,4 +1,5 @@
-//! Validated configuration of a member. Names carry their units, and nothing here depends on the command line.
+//! Validated configuration of a member. Names include their unit where one is needed, and nothing here depends on the
+//! command line.
 
 #[doc(inline)]
 pub use crate::state::v2::V2Auth;
@@ -13,12 +14,12 @@ pub use crate::deprecated::config::*;
 /// Default lifetime of a simple token after its last use, the same as etcd's `--auth-token-ttl`.
 pub const TOKEN_TTL: Duration = Duration::from_secs(300);
 
-/// Minimum lifetime of a simple token, in heartbeat intervals. Token uses are reported only on ticks, and up to four
-/// reports must fit into one lifetime.
+/// Minimum lifetime of a simple token, in heartbeat intervals. Members report that a token is in use only on raft
+/// ticks, and one lifetime must be long enough for up to four such reports.
 pub const TOKEN_TTL_HEARTBEATS_MIN: u32 = 10;
 
-/// Upper bound for the configurable request size limit, in bytes. Raft sends an entry as one message, and heartbeats
-/// must still get through to peers during the transfer.
+/// Upper bound for the configurable request size limit, in bytes. Raft sends a log entry as one message, and heartbeats
+/// must still reach the peers while that message is being transferred.
 pub const REQUEST_BYTES_MAX: usize = 64 << 20;
 
 /// Default limits on the number of live simple tokens. Each token takes about 600 bytes of memory on every member.
@@ -30,7 +31,8 @@ pub const TOKEN_LIMITS: TokenLimits = TokenLimits {
 /// Default number of applied entries after which the log is truncated, the same as etcd's `--snapshot-count` since 3.6.
 pub const SNAPSHOT_COUNT: u64 = 10_000;
 
-/// Default size of one snapshot part, in bytes. Other messages from the leader get through between parts.
+/// Default size in bytes of the parts in which the leader sends a snapshot. The leader's other messages are sent
+/// between the parts.
 pub const SNAPSHOT_PART_BYTES: usize = 1 << 20;
 
 /// Settings for serving watches.
@@ -59,8 +61,9 @@ pub struct ClientRules {
     pub pings: Option<(Duration, Duration)>,
 }
 
-/// Default settings for client connections. The calls of a client that disappears without closing its connection are
-/// released within 30 seconds. etcd has the same ping timeout, but waits two hours before it sends a ping.
+/// Default settings for client connections. If a client disappears without closing its connection, keepalive pings
+/// detect this and its calls are cancelled within 30 seconds. etcd has the same ping timeout, but waits two hours
+/// before it sends a ping.
 pub const CLIENT_RULES: ClientRules = ClientRules {
     calls_max: 1_000,
     pings: Some((Duration::from_secs(10), Duration::from_secs(20))),
@@ -75,14 +78,14 @@ impl Default for ClientRules {
 /// Schedule of corruption checks, which compare a member's state with that of its peers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CorruptionCheckConfig {
-    /// Whether the member runs a check at startup, before it serves clients.
+    /// Whether the member compares its state with its peers' at startup, before it serves clients.
     pub at_start: bool,
-    /// Interval between the leader's periodic checks. Zero disables them.
+    /// Interval between the corruption checks that the leader runs periodically. Zero disables them.
     pub every: Duration,
 }
 
-/// Default schedule of corruption checks: once a minute. etcd disables the check by default because it has to read all
-/// data; here a check costs one small RPC per member.
+/// Default schedule of corruption checks (comparisons of the members' states): once a minute. etcd disables the check
+/// by default because it has to read all data; here a check costs one small RPC per member.
 pub const COMPARISONS: CorruptionCheckConfig = CorruptionCheckConfig {
     at_start: false,
     every: Duration::from_secs(60),
@@ -105,7 +108,7 @@ pub enum Retention {
 pub struct Member {
     /// Raft id: derived from the peer URLs and the cluster token, never 0.
     pub id: u64,
-    /// The member's `--name`.
+    /// Name of the member, as given by `--name`.
     pub name: String,
     /// `host:port` of the member's peer listener. Several addresses are separated by commas, and peers may connect to
     /// any of them.
@@ -177,7 +180,7 @@ pub struct Config {
     pub name: String,
     /// Client URLs that this member advertises.
     pub advertise_client: Vec<String>,
-    /// This member's id; one of `members`.
+    /// Raft id of this member. It is the id of an element of `members`.
     pub member_id: u64,
     /// All initial members of the cluster, including this one, ordered by id.
     pub members: Vec<Member>,
@@ -193,9 +196,10 @@ pub struct Config {
     pub bcrypt_cost: u32,
     /// Maximum number of passwords that are verified or hashed concurrently.
     pub password_workers: usize,
-    /// Lifetime of a simple token after its last use; at least [`TOKEN_TTL_HEARTBEATS_MIN`] heartbeat intervals. All
-    /// members must use the same value. Otherwise a leader with a shorter lifetime expires tokens whose uses other
-    /// members report too rarely.
+    /// Lifetime of a simple token after its last use; at least [`TOKEN_TTL_HEARTBEATS_MIN`] heartbeat intervals.
+    ///
+    /// All members must use the same value. A member with a longer lifetime reports token uses less often, so a leader
+    /// with a shorter lifetime would expire tokens that are still in use.
     pub token_ttl: Duration,
     /// Limits on the number of simple tokens, applied to logins at this member.
     pub token_limits: TokenLimits,
@@ -205,17 +209,18 @@ pub struct Config {
     pub watch: WatchRules,
     /// Maximum number of operations in one branch of a transaction.
     pub max_txn_ops: usize,
-    /// Maximum size of a request from this member's clients, in bytes. The limit does not apply to entries that other
-    /// members have accepted.
+    /// Maximum size of a request from this member's clients, in bytes. The limit does not apply to log entries for
+    /// requests that other members have accepted.
     pub max_request_bytes: usize,
     /// Number of applied entries after which the log is truncated, at least 1. The value may differ between members.
     pub snapshot_count: u64,
     /// Storage quota, in bytes of keys and values including all retained versions. Once it is reached, the cluster
     /// rejects writes that add data.
     pub quota_bytes: u64,
-    /// Target size of one snapshot part, in bytes. A single row may exceed it. Simulations use small parts.
+    /// Target size in bytes of the parts in which a snapshot is sent. A part is larger if a single database row exceeds
+    /// this size. Simulations use small parts.
     pub snapshot_part_bytes: usize,
-    /// Schedule of corruption checks.
+    /// Schedule of corruption checks, which compare this member's state with that of its peers.
     pub comparisons: CorruptionCheckConfig,
 }
 
@@ -226,8 +231,8 @@ pub struct Config {
 pub struct ExtraConfig {
     /// Settings for client connections.
     pub clients: ClientRules,
-    /// Retention of the automatic compactions that this member proposes as leader. The value may differ between
-    /// members.
+    /// Amount of key history that automatic compaction keeps while this member is the leader. The value may differ
+    /// between members.
     pub retention: Retention,
     /// Settings and additional listeners for the HTTP (non-gRPC) endpoints.
     pub http: HttpRules,
@@ -239,7 +244,8 @@ pub struct ExtraConfig {
     pub times_calls: bool,
     /// Whether the gRPC health service reports `NOT_SERVING` during defragmentation.
     pub yields_to_defragment: bool,
-    /// Version that the member advertises, and its assumption about the versions of its peers.
+    /// Version settings for rolling upgrades: the version that the member advertises, and whether its peers may run
+    /// another one.
     pub age: VersionConfig,
 }
 
@@ -248,8 +254,8 @@ pub struct ExtraConfig {
 pub struct VersionConfig {
     /// Version that the member advertises to its peers. The cluster version does not rise above it.
     pub version: Version,
-    /// Whether the other initial members of the cluster may run a different version. A real member cannot know this
-    /// before it has connected to them, so the default is true in a real build.
+    /// Whether the other initial members of the cluster may run a different version than this one. Outside a
+    /// simulation, a member cannot know this before it has connected to them, so the default there is true.
     pub beside_others: bool,
 }
 
@@ -263,7 +269,8 @@ impl Default for VersionConfig {
 }
 
 impl VersionConfig {
-    /// Returns the version of a new cluster with the given number of members.
+    /// Returns the cluster version with which a new cluster of `members` members starts. It is the oldest supported
+    /// version if other members may run a different version, and this member's version otherwise.
     pub(crate) fn initial_cluster_version(self, members: usize) -> Version {
         match self.beside_others && members > 1 {
             true => Version::OLDEST,
@@ -287,7 +294,7 @@ pub struct HttpRules {
     pub origins: Vec<String>,
     /// Host names accepted in requests without TLS. `*` or an empty list accepts every name.
     pub hosts: Vec<String>,
-    /// Enables etcd's v2 API and selects where its permissions are checked. `None` disables the API.
+    /// Whether etcd's v2 API is served (`Some`), and where the permissions of its requests are checked.
     pub v2: Option<V2Auth>,
 }
 
@@ -314,7 +321,8 @@ pub struct HttpAddress {
 }
 
 impl Config {
-    /// Returns the timeout for a proposal or a wait for an index: 5 s plus two election timeouts, as in etcd.
+    /// Returns how long a request may wait for its proposal to be applied or for the member to catch up: 5 s plus two
+    /// election timeouts, as in etcd.
     pub fn request_timeout(&self) -> Duration {
         Duration::from_secs(5) + 2 * self.election
     }

@@ -11,7 +11,8 @@ fn main() -> std::process::ExitCode {
     program::run()
 }
 
-/// Prints a hint and exits, because a simulation build has no real clock, disk or network to serve with.
+/// Prints how to run the real server, then exits. A simulation build has no real clock, disk or network, so it cannot
+/// serve.
 #[cfg(simulated)]
 fn main() -> std::process::ExitCode {
     eprintln!(

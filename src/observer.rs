@@ -12,7 +12,7 @@ pub enum ObservedEvent<'a> {
     Started {
         /// The member's raft id.
         id: u64,
-        /// Last applied index on disk.
+        /// Applied index that was loaded from disk.
         applied: u64,
     },
     /// The member became leader or stepped down.
@@ -22,22 +22,23 @@ pub enum ObservedEvent<'a> {
         /// Whether the member is now the leader.
         leader: bool,
     },
-    /// The member removed stale entries from the end of its log. A leader of a later term replaced a conflicting suffix
-    /// with fewer entries, and these entries were left over after the new end.
+    /// The member removed stale entries from the end of its log. This happens when a new leader replaces a conflicting
+    /// suffix of the log with fewer entries, which leaves old entries beyond the new end.
     TailRemoved {
         /// Index of the first removed entry.
         first: u64,
         /// Index of the last removed entry.
         last: u64,
     },
-    /// A client's call became a proposal. A call that is proposed again is reported again, with a new request id.
+    /// The member proposed a log entry for a client's call. If the call is proposed again, this event is reported again
+    /// with a new request id.
     Proposed {
         /// The client's `x-request-id`, empty if it sent none.
         call: &'a str,
         /// The request id in the log entry.
         request_id: u64,
     },
-    /// One of the several proposals that the member makes for a single Lock or Election call.
+    /// The member proposed one step of a Lock or Election call. Such a call needs several proposals.
     Step {
         /// The client's `x-request-id`, empty if it sent none.
         call: &'a str,
@@ -46,7 +47,7 @@ pub enum ObservedEvent<'a> {
         /// The proposed operation, which runs on behalf of the same client.
         op: &'a Op,
     },
-    /// An entry was applied. Its effects are not yet durable or visible to readers.
+    /// A log entry was applied. Its effects are not yet durable or visible to readers.
     Applied {
         /// The entry's term.
         term: u64,
@@ -54,7 +55,8 @@ pub enum ObservedEvent<'a> {
         command: Option<&'a Command>,
         /// Result and effects of the entry.
         applied: &'a AppliedEntry,
-        /// Metadata of the state after the entry.
+        /// Metadata of the state machine, such as the applied index and the auth revision, after the log entry was
+        /// applied.
         meta: Meta,
     },
     /// Old entries were truncated from the start of the log.
@@ -74,23 +76,24 @@ pub enum ObservedEvent<'a> {
         /// Metadata of the installed state.
         meta: Meta,
     },
-    /// The member compared its in-memory derived state with the state that a restart would derive from the store.
+    /// The member ran a self-check on the in-memory state that it derives from stored data, by comparing it with a
+    /// freshly derived copy such as a restart would build.
     Compared {
-        /// The applied index.
+        /// Applied index at which the self-check ran.
         index: u64,
-        /// Whether the two states are equal.
+        /// Whether the in-memory state equals the freshly derived copy.
         equal: bool,
     },
-    /// The view at this index became visible to readers.
+    /// The member made its state at this applied index visible to readers.
     Published {
-        /// The applied index.
+        /// Applied index of the state that became visible.
         index: u64,
     },
-    /// A call was answered from the view at this index, without a log entry of its own.
+    /// A call was answered from the member's state at this applied index, without proposing a log entry.
     Served {
         /// The client's `x-request-id`, empty if it sent none.
         call: &'a str,
-        /// The view's applied index.
+        /// Applied index of the state from which the call was answered.
         index: u64,
     },
 }
@@ -103,7 +106,7 @@ pub trait Observer: Send + Sync + 'static {
     /// Called when the member sends its vote for `candidate` in `term`. The vote must survive any later restart.
     fn voted(&self, _term: u64, _candidate: u64) {}
 
-    /// Called at startup with the term and the vote loaded from disk. A candidate of 0 means no vote.
+    /// Called at startup with the raft term and vote that the member loaded from disk. A candidate of 0 means no vote.
     fn recalled(&self, _term: u64, _candidate: u64) {}
 }
 

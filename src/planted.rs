@@ -5,242 +5,293 @@
 //! The active bug is thread-local, because each simulation runs on one thread. Bug names must stay stable: they appear
 //! on the command line (`--bug authn-changepw-toctou/a`), in reports and in stored plans.
 
-/// A planted bug that the simulator can switch on. Each variant documents the faulty behaviour and the properties that
-/// must detect it.
+/// A planted bug: a known bug that the simulator can switch on to test that the checker detects it. Each variant
+/// documents the faulty behaviour and the checker properties (see `scenarios/README.md`) that must detect it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Bug {
-    /// Apply issues a token although the user's epoch has changed since the password was verified. Detected by P6.
+    /// Applying a login issues a token although the user's credential epoch has changed since the password was
+    /// verified, for example through a password change. Detected by property P6 (token invalidation).
     AuthnChangepwToctouA,
-    /// Login verifies the password against this member's local state, without a read barrier. Detected by the half of
-    /// P5 that covers rejected logins.
+    /// Login verifies the password against this member's local state without waiting for a ReadIndex, so it can reject
+    /// a correct password. Detected by property P5 (login).
     AuthnChangepwToctouB,
-    /// Login reads the user's epoch after verifying the password instead of before. Detected by P6.
+    /// Login reads the user's credential epoch, which a password change advances, after verifying the password instead
+    /// of before. Detected by property P6 (token invalidation).
     AuthnChangepwToctouC,
-    /// A member waits only for the entry before a token's login entry, so it looks the token up one entry too early
-    /// (etcd #18437). Detected by P7.
+    /// A lagging member looks a token up one log entry too early: it waits for the entry before the login that issued
+    /// the token, not for the login itself (etcd #18437). Detected by property P7 (valid tokens).
     TokenActivationLag,
-    /// A password change does not revoke the user's tokens. Detected by P6.
+    /// A password change does not revoke the user's tokens. Detected by property P6 (token invalidation).
     CredentialChangeKeepsTokensA,
     /// Deleting a user does not revoke its tokens, so they become valid for a new user with the same name. Detected by
-    /// P6.
+    /// property P6 (token invalidation).
     CredentialChangeKeepsTokensB,
-    /// Disabling auth does not revoke tokens, so they are valid again once auth is re-enabled. Detected by P6.
+    /// Disabling auth does not revoke tokens, so they are valid again once auth is re-enabled. Detected by property P6
+    /// (token invalidation).
     DisableKeepsTokensA,
-    /// A login issues a token while auth is disabled. Detected by P5.
+    /// A login issues a token while auth is disabled. Detected by property P5 (login).
     DisableKeepsTokensB,
-    /// A member starts with an empty token table. Detected by P7 and P9.
+    /// A member starts with an empty token table. Detected by properties P7 (valid tokens) and P9 (member agreement).
     TokenTableVolatile,
-    /// The member that receives a write authorises it against its local state, and apply does not check it again.
-    /// Detected by P2 and P1.
+    /// The member that receives a write authorises it against its local state, and the permission is not checked again
+    /// when the log entry is applied. Detected by properties P2 (revocation) and P1 (decision in log order).
     StaleMemberCheckA,
-    /// A follower keeps using the auth-enabled flag that it read at startup. Detected by P2 and P1.
+    /// A follower keeps using the auth-enabled flag that it read at startup. Detected by properties P2 (revocation) and
+    /// P1 (decision in log order).
     StaleMemberCheckB,
-    /// A linearizable read is authorised against the member's local state before the read barrier instead of after it.
-    /// Detected by P2 and P3.
+    /// A linearizable read is authorised against the member's local state before the ReadIndex wait instead of after
+    /// it. Detected by properties P2 (revocation) and P3 (granted access).
     StaleMemberCheckC,
-    /// A write is authorised against up-to-date state before it is proposed, and apply does not check it again.
-    /// Detected by P1 and P2.
+    /// A write is authorised against up-to-date state before it is proposed, but not again when its log entry is
+    /// applied. Detected by properties P1 (decision in log order) and P2 (revocation).
     CheckAtApiLayerA,
-    /// An admin call is authorised against up-to-date state before it is proposed, and apply does not check it again.
-    /// Detected by P1 and P2.
+    /// An admin call is authorised against up-to-date state before it is proposed, but not again when its log entry is
+    /// applied. Detected by properties P1 (decision in log order) and P2 (revocation).
     CheckAtApiLayerB,
-    /// Apply trusts the user name in the entry and does not check that the caller's credential is still valid. Detected
-    /// by P6.
+    /// The state machine trusts the user name in a log entry and does not check that the caller's credential is still
+    /// valid. Detected by property P6 (token invalidation).
     AuthRevisionIgnoredA,
-    /// A key-value call is executed regardless of the auth revision in its JWT. Detected by P1.
+    /// A key-value call is executed regardless of the auth revision in its JWT. Detected by property P1 (decision in
+    /// log order).
     AuthRevisionIgnoredB,
-    /// An expired JWT is still accepted, as by a cache that never checks the clock (nomad #14922). Detected by P17.
+    /// An expired JWT is still accepted, as it would be by a token cache that never checks the clock (nomad #14922).
+    /// Detected by property P17 (liveness and expiry).
     ClaimExpiryIgnored,
-    /// A member that believes auth is disabled treats a caller with a JWT as anonymous, although auth is enabled by the
-    /// time the call is authorised. Detected by P8.
+    /// A lagging member on which auth is still disabled treats a caller with a JWT as anonymous, although auth is
+    /// enabled by the time the call is authorised. Detected by property P8 (caller identity).
     ClaimIgnoredWhileOff,
-    /// Apply rejects a key-value request whose token was looked up before the latest auth change, even a change that
-    /// concerns another user, as etcd does. Detected by P18.
+    /// The state machine rejects a key-value request if any auth change was applied after its token was looked up, even
+    /// a change that concerns another user. etcd behaves this way. Detected by property P18 (unrelated auth changes).
     StaleStampRefused,
-    /// A serializable range is authorised on one view and read from a later one. Detected by P4.
+    /// A serializable range request is authorised against one version of the state, but reads its data from a later
+    /// version. Detected by property P4 (serializable reads).
     SerializableNoRecheckA,
-    /// A serializable read-only transaction is authorised on one view and read from a later one. Detected by P4.
+    /// A serializable read-only transaction is authorised against one version of the state, but reads its data from a
+    /// later version. Detected by property P4 (serializable reads).
     SerializableNoRecheckB,
-    /// Deleting a role leaves its permissions in the permission cache of the users who had the role. Detected by P1 and
-    /// P2.
+    /// Deleting a role leaves its permissions in the permission cache of the users who had the role. Detected by
+    /// properties P1 (decision in log order) and P2 (revocation).
     RoleDeleteKeepsCache,
-    /// Deleting a role leaves it granted to its users, so they get any new role with the same name. Detected by P15.
+    /// Deleting a role leaves it granted to its users, so they get any new role with the same name. Detected by
+    /// property P15 (name reuse).
     RoleDeleteKeepsMembership,
-    /// The permissions of a nested transaction are not checked. Detected by P12 and P1.
+    /// The permissions of a nested transaction are not checked. Detected by properties P12 (confidentiality) and P1
+    /// (decision in log order).
     NestedTxnUncheckedA,
-    /// Only the success branch of a nested transaction is checked for permissions. Detected by P12 and P1.
+    /// Only the success branch of a nested transaction is checked for permissions. Detected by properties P12
+    /// (confidentiality) and P1 (decision in log order).
     NestedTxnUncheckedB,
-    /// The comparisons of a nested transaction are not checked for permissions. Detected by P12.
+    /// The compare conditions of a nested transaction are not checked for permissions. Detected by property P12
+    /// (confidentiality).
     NestedTxnUncheckedC,
-    /// The exclusive end of a granted range counts as granted. Detected by P14.
+    /// A permission for a key range also grants access to the range's exclusive end key. Detected by property P14 (key
+    /// ranges).
     RangeMergeEdgesA,
-    /// A request that spans a gap between granted ranges is allowed because both of its ends are granted. Detected by
-    /// P14.
+    /// A request for a key range is allowed if both ends of the range are permitted, even if keys in between are not.
+    /// Detected by property P14 (key ranges).
     RangeMergeEdgesB,
-    /// A single-key grant is lost if the key touches a granted range. Detected by P14.
+    /// A permission for a single key is lost if the key lies in or next to a key range that is already granted.
+    /// Detected by property P14 (key ranges).
     RangeMergeEdgesC,
-    /// An open-ended granted range counts as empty. Detected by P14.
+    /// A permission for an open-ended key range grants nothing. Detected by property P14 (key ranges).
     RangeMergeEdgesD,
-    /// While auth is enabled, the user `root` can be deleted or lose its role. Detected by P16.
+    /// While auth is enabled, the user `root` can be deleted or lose its role. Detected by property P16
+    /// (administration).
     RootUnprotected,
-    /// An expiry entry removes a token although a use was reported after the expiry was proposed. Detected by P7.
+    /// A log entry that expires a token removes it even if the token was reported as used after that entry was
+    /// proposed. Detected by property P7 (valid tokens).
     TokenLifetimeA,
-    /// The leader never proposes token expiry. Detected by P17.
+    /// The leader never proposes token expiry. Detected by property P17 (liveness and expiry).
     TokenLifetimeB,
-    /// A login above the token limit evicts the user's newest other token instead of the least recently used one.
-    /// Detected by P6 and P7.
+    /// A login that exceeds the token limit evicts the user's newest existing token instead of the least recently used
+    /// one. Detected by properties P6 (token invalidation) and P7 (valid tokens).
     TokenLifetimeC,
-    /// Responses are sent before the data that they acknowledge is durable. Detected after a power cut by P11, or by P9
-    /// if another entry has replaced a lost one.
+    /// Responses are sent before the data that they acknowledge is durable. Detected after a power cut by property P11
+    /// (durability and delivery), or by P9 (member agreement) if another entry has replaced a lost one.
     CommitSkipsSync,
-    /// When a later leader's log is shorter, the stale entries after its end stay in the store. Detected by P11 after a
-    /// restart.
+    /// When a new leader replaces a member's conflicting log entries with fewer entries, the leftover stale entries
+    /// stay in the store. Detected by property P11 (durability and delivery) after a restart.
     ConflictingTailKept,
     /// The applied index is not stored together with auth changes, so a member applies them again after a crash.
-    /// Detected by P9.
+    /// Detected by property P9 (member agreement).
     AuthIndexNotAtomic,
-    /// Installing a snapshot keeps the permission cache of the previous state. Detected by P10.
+    /// Installing a snapshot keeps the permission cache of the previous state. Detected by property P10 (derived data).
     PermCacheStaleAfterSnapshotA,
     /// Installing a snapshot leaves the permission cache empty, so the member denies every user except admins. Detected
-    /// by P10.
+    /// by property P10 (derived data).
     PermCacheStaleAfterSnapshotB,
-    /// A starting member does not load the auth-enabled flag and relies on log replay to set it. Detected by P10, P2
-    /// and P9.
+    /// A starting member does not load the auth-enabled flag and relies on log replay to set it. Detected by properties
+    /// P10 (derived data), P2 (revocation) and P9 (member agreement).
     EnabledFlagLostOnBoot,
-    /// Every restart increments the stored auth revision. Detected by P9.
+    /// Every restart increments the stored auth revision. Detected by property P9 (member agreement).
     AuthRevBumpOnBoot,
-    /// A starting member leaves its permission cache empty, so it denies every user except admins. Detected by P10.
+    /// A starting member leaves its permission cache empty, so it denies every user except admins. Detected by property
+    /// P10 (derived data).
     PermCacheEmptyAfterBoot,
-    /// The applied index is not stored for a batch whose entries were all rejected. Detected by P11, because the member
-    /// truncates its log beyond the stored applied index.
+    /// The applied index is not stored for a batch whose log entries were all rejected. The member then truncates its
+    /// log beyond the stored applied index. Detected by property P11 (durability and delivery).
     DeniedEntrySkipsIndex,
-    /// LeaseTimeToLive returns the keys attached to a lease even if the caller may not read them. Detected by P12.
+    /// LeaseTimeToLive returns the keys attached to a lease even if the caller may not read them. Detected by property
+    /// P12 (confidentiality).
     LeaseKeysLeak,
-    /// A put with a lease returns the previous value without requiring read permission. Detected by P12.
+    /// A put with a lease returns the previous value without requiring read permission. Detected by property P12
+    /// (confidentiality).
     PrevKvUnguardedA,
-    /// A range deletion with `prev_kv` requires read permission for its first key only. Detected by P14.
+    /// A range deletion with `prev_kv` requires read permission for its first key only. Detected by property P14 (key
+    /// ranges).
     PrevKvUnguardedB,
-    /// Only the member that proposed a lease expiry treats the entry as internal. The other members reject it as an
-    /// anonymous request. Detected by P9.
+    /// Only the member that proposed a lease expiry applies it as an internal operation. The other members reject it as
+    /// an anonymous request. Detected by property P9 (member agreement).
     InternalOpIdentityMixed,
-    /// Auth changes do not cancel open watches that lose their permission. Detected by P13.
+    /// Auth changes do not cancel open watches that lose their permission. Detected by property P13 (watch
+    /// permissions).
     WatchSurvivesRevocation,
-    /// An open-ended watch is authorised as if it covered its first key only. Detected by P14, and by P13 if the
-    /// permission was revoked.
+    /// An open-ended watch is authorised as if it covered its first key only. Detected by property P14 (key ranges),
+    /// and by P13 (watch permissions) if the permission was revoked.
     WatchRangeRewritten,
-    /// A member keeps the caller in one shared variable, so a serializable read is authorised for the most recent
-    /// caller. Detected by P4.
+    /// A member stores the caller's identity in one variable that all calls share, so a serializable read is authorised
+    /// as the most recent caller. Detected by property P4 (serializable reads).
     SharedIdentitySlotA,
-    /// The shared variable that holds the caller is not cleared, so an anonymous write inherits the identity of the
-    /// previous write. Detected by P8.
+    /// A member stores the caller's identity in one variable that all calls share and does not clear it, so an
+    /// anonymous write inherits the identity of the previous write. Detected by property P8 (caller identity).
     SharedIdentitySlotB,
-    /// A read with a stale auth revision retries its lookup until the revision is current, which never happens for an
-    /// anonymous caller. Detected by P17.
+    /// A read whose caller has a stale auth revision looks the caller up again until the revision is current. For an
+    /// anonymous caller, this loop never ends. Detected by property P17 (liveness and expiry).
     OldRevisionRetrySpin,
-    /// The write-ahead log (journal) is written but not synced. Detected by P11 after a power cut.
+    /// The write-ahead log (journal) is written but not synced. Detected by property P11 (durability and delivery)
+    /// after a power cut.
     JournalUnsynced,
-    /// The journal refers to large values that have been written but not synced. Detected by P11 after a power cut.
+    /// The write-ahead log refers to large values in a separate file that has been written but not synced. Detected by
+    /// property P11 (durability and delivery) after a power cut.
     BlobsUnsynced,
-    /// Journal replay discards the last record as if it were torn. Detected by P11 after a restart.
+    /// Replay of the write-ahead log discards the last record as if it were torn. Detected by property P11 (durability
+    /// and delivery) after a restart.
     JournalReplayMissesLast,
-    /// Journal replay does not verify the checksums of records. Detected by P9 or P11 after a power cut.
+    /// Replay of the write-ahead log does not verify the checksums of records. Detected by property P9 (member
+    /// agreement) or P11 (durability and delivery) after a power cut.
     JournalTornTailKept,
-    /// A membership change is passed to raft although apply has rejected it. Detected by P10.
+    /// A membership change is applied to raft's configuration although the state machine has rejected it. Detected by
+    /// property P10 (derived data).
     RefusedChangeReachesRaft,
     /// Admin calls without a log entry (MoveLeader, Defragment, Downgrade) are executed for any caller, as in etcd
-    /// before 3.5.28 (CVE-2026-33413). Detected by P16, and by P2 for an anonymous caller.
+    /// before 3.5.28 (CVE-2026-33413). Detected by property P16 (administration), and by P2 (revocation) for an
+    /// anonymous caller.
     MaintenanceUnguardedA,
-    /// Apply lets any caller compact, raise and clear alarms, and change the membership. etcd had this bug for
-    /// compaction and alarms. Detected by P16, and by P2 for an anonymous caller.
+    /// The state machine lets any caller compact, raise and clear alarms, and change the membership. etcd had this bug
+    /// for compaction and alarms. Detected by property P16 (administration), and by P2 (revocation) for an anonymous
+    /// caller.
     MaintenanceUnguardedB,
-    /// Calls that need only an authenticated user require the role `root`, as in etcd's first fix for unguarded
-    /// maintenance calls (#21549). Detected by P16.
+    /// Calls that should be open to any authenticated user require the role `root`, as in etcd's first fix for
+    /// unguarded maintenance calls (#21549). Detected by property P16 (administration).
     MaintenanceUnguardedC,
     /// Automatic compaction compacts to the newest revision instead of the oldest one that must be kept. Detected by
-    /// P17.
+    /// property P17 (liveness and expiry).
     AutoCompactionA,
-    /// The leader does not compact history that is older than the retention. Detected by P17.
+    /// The leader does not compact revisions that are older than the auto-compaction retention. Detected by property
+    /// P17 (liveness and expiry).
     AutoCompactionB,
-    /// Apply waits for space in a login queue that only the token expiry tick drains, while that tick waits for apply
-    /// (etcd #7492). A member that catches up on many logins deadlocks. Detected by P17.
+    /// A member that catches up on many logins deadlocks (etcd #7492). Applying a login waits for space in a queue that
+    /// only the token expiry timer drains, and that timer waits for the apply to finish. Detected by property P17
+    /// (liveness and expiry).
     TokenKeeperLockCycle,
-    /// A lock waiter assumes that it holds the lock once the preceding key is deleted, without checking for other
-    /// earlier keys. Detected by P19.
+    /// A client that waits for a lock gets it as soon as the key of the waiter just ahead of it is deleted, even if
+    /// earlier waiters remain. Detected by property P19 (locks and elections).
     LockForWhoeverWakes,
-    /// The key of a client that stops waiting for a lock is not deleted. Detected by P19.
+    /// When a client stops waiting for a lock, its key stays in the lock's queue. Detected by property P19 (locks and
+    /// elections).
     LockKeyStays,
-    /// A former election winner can still proclaim after another candidate has become leader. Detected by P19.
+    /// In the Election service, a former winner can still call Proclaim after another candidate has won. Detected by
+    /// property P19 (locks and elections).
     ElectedForEver,
-    /// A v2 request is authorised by the receiving member against its local state, as in etcd. Detected by P20.
+    /// A v2 API request is authorised by the receiving member against its local state, as in etcd. Detected by property
+    /// P20 (v2 API).
     V2DecidedByReceiver,
     /// A member without data bootstraps without asking its peers whether it has run before. It then votes although it
-    /// has lost the entries that it acknowledged. Detected by P11.
+    /// has lost the entries that it acknowledged. Detected by property P11 (durability and delivery).
     BlankVotesAtOnce,
-    /// Entries that need a newer version are proposed while older members remain. Detected by P11, because an older
-    /// member stops at such an entry.
+    /// Log entries that need a newer server version are proposed while members with an older version remain. An older
+    /// member stops when it reaches such an entry. Detected by property P11 (durability and delivery).
     NewerEntryTooEarly,
-    /// A vote is sent without being stored, unless new entries are stored with it. Detected by P11.
+    /// A raft vote is sent without being written to disk, unless new log entries happen to be written at the same time.
+    /// Detected by property P11 (durability and delivery).
     VoteNotStored,
-    /// A leader appends a proposal that was forwarded for an earlier term, although the sender proposes it again.
-    /// Detected by P11.
+    /// A leader appends a proposal that a follower forwarded for an earlier term. The follower also proposes it again,
+    /// so it can be applied twice. Detected by property P11 (durability and delivery).
     ForwardedInAnyTerm,
-    /// Every leader serves reads without a ReadIndex, which is safe only in a single-member cluster. Detected by LIN,
-    /// P2 or P3.
+    /// Every leader serves reads without a ReadIndex, which is safe only in a single-member cluster. Detected by the
+    /// linearizability check, property P2 (revocation) or P3 (granted access).
     LeaderReadsAlone,
-    /// The write permission of a client that waits for a lock is not rechecked. Detected by P19.
+    /// The write permission of a client that waits for a lock is not rechecked. Detected by property P19 (locks and
+    /// elections).
     LockOutlivesPermission,
-    /// A compaction also removes the versions that the next revision replaced. Detected by LIN or P4.
+    /// A compaction to revision R also removes the key versions that were overwritten at R + 1, which reads at R still
+    /// need. Detected by the linearizability check or property P4 (serializable reads).
     CompactionTooFar,
-    /// A put with `ignore_lease` detaches the key from its lease. Detected by LIN, P1 or P4.
+    /// A put with `ignore_lease` detaches the key from its lease. Detected by the linearizability check, property P1
+    /// (decision in log order) or P4 (serializable reads).
     RequestOptionsA,
-    /// A transaction's comparison over a range requires permission for its first key only. Detected by P12 or P14.
+    /// A transaction's compare condition on a key range requires permission for the range's first key only. Detected by
+    /// property P12 (confidentiality) or P14 (key ranges).
     RequestOptionsB,
-    /// A watch with `prev_kv` receives delete events without the previous key-value pair. Detected by P11.
+    /// A watch with `prev_kv` receives delete events without the previous key-value pair. Detected by property P11
+    /// (durability and delivery).
     RequestOptionsC,
-    /// A progress notification reports the next revision instead of the current one. Detected by P11.
+    /// A watch progress notification reports the next revision instead of the current one. Detected by property P11
+    /// (durability and delivery).
     RequestOptionsD,
-    /// A restarting member serves from its store before it has replayed its log. Detected by P4.
+    /// A restarting member serves from its store before it has replayed its log. Detected by property P4 (serializable
+    /// reads).
     ServesWhileStartingA,
-    /// A member without data serves from the empty state before it has caught up. Detected by P4.
+    /// A member without data serves from the empty state before it has caught up. Detected by property P4 (serializable
+    /// reads).
     ServesWhileStartingB,
-    /// A watch receives progress notifications below its start revision. Detected by P11.
+    /// A watch receives progress notifications with a revision below its start revision. Detected by property P11
+    /// (durability and delivery).
     ProgressBelowStart,
-    /// Each renewal on a keep-alive stream waits for the commit of the previous one. Detected by P21.
+    /// Each lease renewal on a keep-alive stream waits until the previous one is committed. Detected by property P21
+    /// (lease renewal).
     KeepAlivesOneAtATime,
-    /// After a snapshot, a watch receives events from before its start revision (etcd #15271). Detected by P11.
+    /// After a snapshot, a watch receives events from before its start revision (etcd #15271). Detected by property P11
+    /// (durability and delivery).
     WatchGoesBack,
-    /// A watch receives the second change of a transaction twice (etcd #17247). Detected by P11.
+    /// A watch receives the second change of a transaction twice (etcd #17247). Detected by property P11 (durability
+    /// and delivery).
     WatchEventDuplicated,
-    /// A watch whose queue is full drops the change instead of reading it from the store (etcd #17529). Detected by
-    /// P11.
+    /// A watch whose event queue is full drops an event instead of reading it from the store later (etcd #17529).
+    /// Detected by property P11 (durability and delivery).
     WatchEventStarved,
-    /// A write transaction that reads at a compacted revision is not rejected (etcd #18667). Detected by P1.
+    /// A write transaction that reads at a compacted revision is not rejected (etcd #18667). Detected by property P1
+    /// (decision in log order).
     CompactedReadInTxn,
-    /// A watch stays open across a snapshot that hides a revocation and a later grant. Detected by P13.
+    /// A watch stays open when its member installs a snapshot, although the log entries that the snapshot skips revoked
+    /// the watch's permission and then granted it again. Detected by property P13 (watch permissions).
     WatchSurvivesSnapshot,
-    /// A lock waiter's key is not deleted if its token expires after the deletion is proposed and before it is applied.
-    /// Detected by P19.
+    /// The key of a client that stops waiting for a lock stays behind if the client's token expires between the
+    /// proposal of the deletion and its application. Detected by property P19 (locks and elections).
     LockCleanupGivesUp,
     /// Peer connections time out after one second, regardless of the election timeout and even while data is arriving.
-    /// Detected by P22.
+    /// Detected by property P22 (progress when slow).
     FixedPeerTimeouts,
-    /// Heartbeats queue behind large appends on the same connection. Detected by P22.
+    /// Raft heartbeats queue behind large append messages on the same connection. Detected by property P22 (progress
+    /// when slow).
     HeartbeatsBehindAppends,
-    /// A compaction removes all old versions while its entry is applied, which blocks the event loop. Detected by P23.
+    /// A compaction removes all old key versions at once while its log entry is applied, which blocks the event loop.
+    /// Detected by property P23 (maintenance without elections).
     CompactionInOneStep,
     /// Defragmentation syncs the applied index without the newest writes, so that a crash lowers the revision (etcd
-    /// #14685). Detected by LIN, P9 or P11.
+    /// #14685). Detected by the linearizability check, property P9 (member agreement) or P11 (durability and delivery).
     DefragmentStoresIndexOnly,
-    /// After a crash during a compaction, a member derives its revision from the newest version that survives the
-    /// compaction (etcd #17780). Detected by P9, P10 or P11.
+    /// After a crash during a compaction, a member derives its current revision from the newest key version that
+    /// survives the compaction (etcd #17780). Detected by property P9 (member agreement), P10 (derived data) or P11
+    /// (durability and delivery).
     RevisionFromLiveVersions,
-    /// A snapshot that arrives before the previous one is installed is staged on top of the previous one (modelled on
-    /// etcd #18055). Detected by P9.
+    /// If a snapshot arrives before the previous one is installed, its data is written on top of the previous one's
+    /// instead of replacing it (modelled on etcd #18055). Detected by property P9 (member agreement).
     SnapshotStagingKept,
 }
 
 impl Bug {
-    /// All planted bugs, in the order of the kill table.
+    /// All planted bugs, in the order in which `gatehouse-sim bugs` lists them.
     pub const ALL: [Bug; 94] = [
         Bug::AuthnChangepwToctouA,
         Bug::AuthnChangepwToctouB,
@@ -440,7 +491,8 @@ impl Bug {
         }
     }
 
-    /// Returns the properties (see `scenarios/README.md`) that can detect this bug. At least one of them must do so.
+    /// Returns the ids of the checker properties (see `scenarios/README.md`) that are expected to detect this bug. At
+    /// least one of them must do so.
     #[expect(
         clippy::too_many_lines,
         reason = "one table with an entry for each bug"

@@ -1,27 +1,27 @@
 //! Delay windows: named points between two steps of the server where a race can occur. The simulator can add a delay at
-//! each point and counts how often it is passed. In a real build [`pass`] is an empty future that the optimiser
-//! removes.
+//! each point, and it counts how often the point is reached. In a real build [`pass`] is an empty future that the
+//! optimiser removes.
 
 /// A point in the server where the simulator can add a delay, named after the steps before and after it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum DelayWindow {
-    /// In a login, after the password is verified and before the `Authenticate` entry is proposed.
+    /// In a login, after the password is verified and before the `Authenticate` log entry is proposed.
     PasswordCheckedToProposed,
-    /// In a request, after the token is resolved and before the entry is proposed.
+    /// In a request, after the auth token is resolved to a user and before the log entry is proposed.
     TokenResolvedToProposed,
-    /// In a linearizable read, after the read barrier and before the permission check.
+    /// In a linearizable read, after the ReadIndex wait and before the permission check.
     ReadIndexToCheck,
-    /// In a read, after the permission check and before the keys are read. Both steps use the same view unless a
-    /// planted bug is active, so a delay here causes no race.
+    /// In a read, after the permission check and before the keys are read. Both steps use the same immutable state, so
+    /// a delay here causes a race only if a planted bug is active.
     CheckToRead,
-    /// In the event loop, after a batch is durable and before its view is published.
+    /// In the event loop, after a batch of log entries is durable and before the resulting state is visible to readers.
     CommitToPublish,
     /// On the leader, after a snapshot part is acknowledged and before the next part is sent.
     SnapshotPartToNext,
 }
 
 impl DelayWindow {
-    /// All delay windows, in the order of the coverage table.
+    /// All delay windows, in the order in which coverage reports list them.
     pub const ALL: [DelayWindow; 6] = [
         DelayWindow::PasswordCheckedToProposed,
         DelayWindow::TokenResolvedToProposed,
@@ -31,7 +31,7 @@ impl DelayWindow {
         DelayWindow::SnapshotPartToNext,
     ];
 
-    /// Returns the window's name in plans and reports.
+    /// Returns the name of this delay window, as used in plans and reports.
     pub fn name(self) -> &'static str {
         match self {
             DelayWindow::PasswordCheckedToProposed => "password-checked-to-proposed",
@@ -44,7 +44,8 @@ impl DelayWindow {
     }
 }
 
-/// Waits for the delay that the simulator adds at `window` on member `member_id`. Returns immediately in a real build.
+/// Marks that member `member_id` has reached the delay window `window`, and waits for any delay that the simulator adds
+/// there. Returns immediately in a real build.
 #[cfg(not(simulated))]
 #[inline(always)]
 pub(crate) async fn pass(_window: DelayWindow, _member_id: u64) {}
@@ -62,15 +63,16 @@ mod simulated {
     use std::cell::RefCell;
     use std::time::Duration;
 
-    /// Callback that returns the delay for a window on the member with the given id. It is called on the simulation's
-    /// thread each time a member passes a window.
+    /// Callback that chooses how long a member, given by its id, waits at a delay window. It is called on the
+    /// simulation's thread each time a member reaches one.
     pub type WindowDelayFn = Box<dyn FnMut(DelayWindow, u64) -> Duration>;
 
     thread_local! {
         static WINDOW_DELAY: RefCell<Option<WindowDelayFn>> = const { RefCell::new(None) };
     }
 
-    /// Sets the callback that chooses window delays for the simulation on this thread. `None` disables delays.
+    /// Sets the callback that chooses the delay at each delay window, for the simulation on this thread. `None`
+    /// disables delays.
     pub fn set_delay_fn(decide: Option<WindowDelayFn>) {
         WINDOW_DELAY.set(decide);
     }

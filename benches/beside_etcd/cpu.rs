@@ -1,4 +1,5 @@
-//! CPU time of processes, used to split the cost of a call between the server and the clients that share its machine.
+//! Measures the CPU time of processes. The server and the clients share a machine, and this shows how much of a call's
+//! CPU time each side uses.
 
 /// Clock ticks per second in `/proc`. The value is the same on every Linux system.
 const TICKS_PER_SECOND: f64 = 100.0;

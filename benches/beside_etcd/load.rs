@@ -45,7 +45,7 @@ impl Call {
     ];
 }
 
-/// A client for the protocol that the measured call uses.
+/// A gRPC or JSON client, depending on the type of call being measured.
 enum ProtocolClient {
     Grpc(Client),
     Json(JsonClient),
@@ -118,8 +118,8 @@ impl std::fmt::Display for RoundStats {
     }
 }
 
-/// Transfers leadership to the first member. A single client connects to that member, so without the transfer it would
-/// be random whether its requests have to be forwarded.
+/// Transfers leadership to the first member. A benchmark with one client connects to that member. Without the transfer,
+/// chance would decide whether the client's requests must be forwarded to the leader.
 async fn make_first_member_leader(addresses: &[String]) {
     let mut ids = Vec::new();
     for address in addresses {
@@ -190,7 +190,7 @@ pub(crate) fn print_comparison(calls: &[Call], servers: &[MeasuredCluster; 2], o
     }
 }
 
-/// Prints a row for each number of clients.
+/// Measures `call` on both servers, and prints one table row for each number of concurrent clients.
 fn print_rows(call: Call, servers: &[MeasuredCluster; 2]) {
     for clients in CLIENTS {
         let mut rounds = [Vec::new(), Vec::new()];

@@ -1,7 +1,9 @@
-//! Compares the puts and gets of Gatehouse with those of the `etcd` in `PATH`. Both run on a real disk, with auth
-//! enabled and their default sync behaviour: `cargo bench-real --bench beside_etcd -- [members]…
-//! [put|get|stale|json]…`. By default, all calls are measured on clusters of one and of three members. If the
-//! environment variable `GATEHOUSE_EARLIER` names an earlier build of Gatehouse, that build replaces etcd.
+//! Compares the put and get performance of Gatehouse with that of the `etcd` in `PATH`. Both run on a real disk, with
+//! auth enabled and their default sync behaviour.
+//!
+//! Usage: `cargo bench-real --bench beside_etcd -- [members]… [put|get|stale|json]…`. By default, all types of calls
+//! are measured on clusters of one and of three members. If the environment variable `GATEHOUSE_EARLIER` names an
+//! earlier build of Gatehouse, that build is measured instead of etcd.
 //!
 //! The same clients alternate between the two servers, so that changes in the machine's speed affect both. The results
 //! are medians over all rounds. Compare the ratios, not the absolute numbers.

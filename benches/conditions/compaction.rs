@@ -15,7 +15,8 @@ const VALUE_BYTES: usize = 64;
 const PUTS_PER_TXN: usize = 100;
 const WRITERS: usize = 8;
 
-/// Revision below which about 20,000 versions are obsolete: enough for their compaction to sync the store.
+/// Revision of the first, small compaction. It removes about 20,000 obsolete key versions, which is enough to make the
+/// member sync its store to disk.
 const EARLY_REVISION: usize = 3 * KEYS / PUTS_PER_TXN + 2 * WRITERS;
 
 pub(crate) async fn measure(program: fn() -> Command) -> Option<String> {
@@ -55,7 +56,7 @@ async fn compact(cluster: &RelayedCluster, revision: i64) -> (Duration, Duration
     (longest, start.elapsed())
 }
 
-/// Writes one writer's share of the versions.
+/// Sends the puts that are assigned to writer number `writer`. All writers together create `VERSIONS` key versions.
 async fn fill(client: &Client, writer: usize) {
     let put = |number: usize| pb::RequestOp {
         request: Some(pb::request_op::Request::RequestPut(pb::PutRequest {

@@ -14,7 +14,7 @@ use tokio_stream::wrappers::UnboundedReceiverStream;
 const LEASES: usize = 600;
 const TTL_S: i64 = 5;
 
-/// Duration of the measurement: more than twice the TTL.
+/// Duration of the measurement. It is more than twice the lease TTL.
 const DURATION: Duration = Duration::from_secs(12);
 
 pub(crate) async fn measure(program: fn() -> Command) -> Option<String> {
@@ -26,8 +26,8 @@ pub(crate) async fn measure(program: fn() -> Command) -> Option<String> {
     Some(format!("leader: {at_leader}; follower: {at_follower}"))
 }
 
-/// Keeps one renewal of every lease in flight at `member`. Returns the renewal rate and the number of expired leases,
-/// as text.
+/// Renews all leases at `member` in a loop, with one keep-alive request per lease in flight. Returns a line of text
+/// with the renewal rate and the number of expired leases.
 async fn renew(cluster: &RelayedCluster, member: usize) -> String {
     let client = cluster.client(member);
     let grant = pb::LeaseGrantRequest { ttl: TTL_S, id: 0 };

@@ -1,4 +1,4 @@
-//! Measures clusters on links with low bandwidth or high latency.
+//! Measures clusters whose members are connected by a network with low bandwidth or high latency.
 
 use crate::relay::LinkConfig;
 use crate::relayed_cluster::{RelayedCluster, RelayedClusterConfig};
@@ -12,7 +12,7 @@ const VALUE_BYTES: usize = 256 << 10;
 
 const DURATION: Duration = Duration::from_secs(8);
 
-/// Measures the latency of one 1 MB put at the leader, over links of 2 Mbit/s.
+/// Measures the latency of one 1 MB put at the leader, with a bandwidth of 2 Mbit/s between members.
 pub(crate) async fn large_put(program: fn() -> Command) -> Option<String> {
     let link = LinkConfig {
         bits_per_second: Some(2_000_000),
@@ -33,8 +33,8 @@ pub(crate) async fn large_put(program: fn() -> Command) -> Option<String> {
     })
 }
 
-/// Measures the time from the start of three members until each has served a linearizable read. The peers use TLS, and
-/// their round trip takes 600 ms.
+/// Measures how long a new three-member cluster takes to form: the time from the start until each member has served a
+/// linearizable read. Members connect to each other over TLS, with a round-trip time of 600 ms.
 pub(crate) async fn forming(program: fn() -> Command) -> Option<String> {
     let setup = RelayedClusterConfig {
         election_ms: 5_000,

@@ -1,4 +1,4 @@
-//! Measures Gatehouse and the `etcd` in `PATH` on slow links and during large compactions: `cargo bench-real --bench
+//! Measures Gatehouse and the `etcd` in `PATH` on slow networks and during large compactions: `cargo bench-real --bench
 //! conditions -- [leases] [large-put] [forming] [throughput] [compaction]`. The results are in `docs/performance.md`.
 
 #![cfg_attr(

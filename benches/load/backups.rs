@@ -1,6 +1,6 @@
 //! Saves a snapshot of a large store while clients write. Write latency must barely rise, and the member must not
-//! buffer the snapshot in memory. Then restores the snapshot and compares the duration with that of `etcdctl snapshot
-//! restore`.
+//! buffer the snapshot in memory. The benchmark then restores the snapshot, and compares the restore time with that of
+//! `etcdctl snapshot restore`.
 
 use crate::catch_up::{BASELINE_DURATION, fill, p99_write_latency_during};
 use crate::harness::{Cluster, Member, free_port, gatehouse, run_to_exit};
@@ -24,7 +24,7 @@ const P99_RATIO_MAX: f64 = 2.0;
 /// Maximum growth of the member's memory during the snapshot, in megabytes.
 const MEMORY_MAX: f64 = 100.0;
 
-/// Number of snapshots to take. The median is reported.
+/// Number of snapshots to take. The median of their measurements is reported.
 const ROUNDS: usize = 3;
 
 /// Measurements of one snapshot.
@@ -113,8 +113,8 @@ fn megabytes(bytes: u64) -> f64 {
     bytes as f64 / 1e6
 }
 
-/// Returns the seconds that Gatehouse and etcdctl each take to restore a data directory from `file`. The two alternate,
-/// and the better of two runs counts.
+/// Returns the time that Gatehouse and etcdctl each take to restore a data directory from `file`, in seconds. The
+/// programs take turns, each runs twice, and its faster run counts.
 fn time_restores(directory: &Path, file: &Path) -> [f64; 2] {
     let mut best = [f64::INFINITY; 2];
     for round in 0..2 {

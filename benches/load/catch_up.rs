@@ -9,12 +9,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-/// Number of entries that the lagging member has missed.
+/// Number of log entries that the lagging member has missed.
 const MISSED_ENTRIES: u64 = 100_000;
 
 const VALUE_BYTES: usize = 2_000;
 
-/// Number of clients that write the missed entries.
+/// Number of clients that write the log entries that the lagging member misses.
 const WRITERS: u64 = 50;
 /// Number of clients whose latency is measured.
 const CLIENTS: usize = 8;
@@ -22,10 +22,10 @@ const CLIENTS: usize = 8;
 /// Pause between two writes of a measured client, so that the machine is not saturated.
 const PAUSE: Duration = Duration::from_millis(5);
 
-/// Duration of the baseline latency measurement, taken before the member restarts.
+/// Duration of the baseline latency measurement, which is taken before the lagging member restarts.
 pub(crate) const BASELINE_DURATION: Duration = Duration::from_secs(10);
 
-/// Maximum lag, in entries, at which a member counts as caught up. It is not zero because clients keep writing.
+/// Maximum lag, in log entries, at which a member counts as caught up. It is not zero because clients keep writing.
 const CAUGHT_UP_LAG_MAX: u64 = 1_000;
 
 /// Maximum peak memory of the lagging member, as a multiple of the snapshot size.
@@ -102,7 +102,7 @@ async fn status(member: &Member) -> Result<pb::StatusResponse, tonic::Status> {
     client.status(pb::StatusRequest {}).await
 }
 
-/// Returns the position of the member that reports itself as leader.
+/// Returns the index in `cluster.members` of the member that reports itself as leader.
 fn leader(cluster: &Cluster) -> Option<usize> {
     let leads = |member: &Member| {
         let status = block_on(status(member));

@@ -1,4 +1,4 @@
-//! Measures how long it takes to grant many ranges to one user, as an administrator's script would.
+//! Measures how long it takes to grant one user permissions on many key ranges, as an administrator's script would.
 
 use crate::block_on;
 use crate::client::Client;
@@ -41,8 +41,8 @@ pub(crate) fn run() -> bool {
     seconds <= SECONDS_MAX
 }
 
-/// Creates `root`, and `alice` with a role that has no permissions, then enables auth. Returns a client logged in as
-/// root.
+/// Creates the users `root` and `alice`, gives `alice` a role without permissions, and enables auth. Returns a client
+/// that is logged in as `root`.
 pub(crate) async fn enable_auth(address: &str) -> Client {
     let anonymous = Client::anonymous(address);
     for (name, role) in [("root", "root"), ("alice", "tenants")] {
@@ -65,7 +65,7 @@ pub(crate) async fn enable_auth(address: &str) -> Client {
     anonymous.logged_in("root", "rootpw").await
 }
 
-/// Grants every `PARALLEL`-th range, starting with range number `first`.
+/// Grants a permission on every `PARALLEL`-th key range, starting with range number `first`.
 async fn grant(root: Client, first: usize) {
     for at in (first..RANGES).step_by(PARALLEL) {
         let (key, range_end) = range(at);

@@ -1,5 +1,6 @@
-//! Clients log in as fast as they can while one other client puts. A password comparison occupies a core for a while,
-//! so there are two targets: logins must use all cores, and put latency must barely rise.
+//! Clients log in as fast as they can while one other client sends puts. Checking a password with bcrypt occupies a CPU
+//! core for a while. The benchmark therefore has two targets: logins must use all cores, and put latency must barely
+//! rise.
 
 use crate::client::Client;
 use crate::harness::Cluster;
@@ -11,13 +12,13 @@ const CLIENTS: usize = 16;
 /// The bcrypt cost, equal to etcd's default.
 const BCRYPT_COST: u32 = 10;
 
-/// Duration of each phase: long enough that the slowest 1 % of the puts are more than a few samples.
+/// Duration of each measurement phase. It is long enough to give the p99 put latency more than a few samples.
 const PHASE_DURATION: Duration = Duration::from_secs(30);
 
 /// Pause between two puts. Without a pause, the client would occupy a core that logins then cannot use.
 const PAUSE: Duration = Duration::from_millis(10);
 
-/// Minimum login rate, as a fraction of the rate at which all cores together can compare passwords.
+/// Minimum login rate, as a fraction of the rate at which all CPU cores together can verify bcrypt passwords.
 const SHARE_MIN: f64 = 0.9;
 
 /// Maximum p99 put latency during the logins, as a multiple of the p99 without logins.
@@ -76,7 +77,7 @@ pub(crate) fn run() -> bool {
     rate_ok && ratio <= P99_RATIO_MAX
 }
 
-/// Returns the median time of one bcrypt password comparison on an idle core, in seconds.
+/// Returns the median time to verify one password with bcrypt on an idle core, in seconds.
 fn seconds_per_bcrypt_verify() -> f64 {
     let hash = bcrypt::hash("rootpw", BCRYPT_COST).unwrap();
     let mut times: Vec<Duration> = (0..20)
@@ -100,8 +101,8 @@ async fn log_in(client: Client) -> f64 {
     logins / start.elapsed().as_secs_f64()
 }
 
-/// Puts for `PHASE_DURATION`, with a pause after each put, and returns the p99 latency. Runs on its own thread, as a separate
-/// process would, so that the result reflects the server and not the scheduling of the login clients.
+/// Sends puts for `PHASE_DURATION`, with a pause after each, and returns their p99 latency. The puts run on their own
+/// thread, so that the scheduling of the login clients does not distort the result.
 fn p99_of_puts(address: &str, token: &str) -> Duration {
     let puts = async || {
         let client = Client::anonymous(address).with_token("token", token);

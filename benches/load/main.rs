@@ -25,13 +25,13 @@ mod client;
 #[path = "../../tests/it/harness.rs"]
 mod harness;
 
-/// Saving and restoring a snapshot of a large store.
+/// Benchmark of saving and restoring a snapshot of a large store.
 #[cfg(not(simulated))]
 mod backups;
-/// Catch-up of a lagging member by snapshot.
+/// Benchmark of a lagging member that catches up by snapshot.
 #[cfg(not(simulated))]
 mod catch_up;
-/// Granting many ranges to one user.
+/// Benchmark of granting permissions on many key ranges to one user.
 #[cfg(not(simulated))]
 mod grants;
 /// Login throughput, and put latency during the logins.
@@ -40,13 +40,13 @@ mod logins;
 /// Memory use and put latency after a million logins.
 #[cfg(not(simulated))]
 mod million_logins;
-/// Put throughput, and the number of puts per sync.
+/// Benchmark of put throughput and of the number of puts per disk sync.
 #[cfg(not(simulated))]
 mod puts;
-/// Helper that counts and delays the server's syncs.
+/// Helper that counts and delays the server's disk syncs.
 #[cfg(not(simulated))]
 mod syncs;
-/// Many watches on one key.
+/// Benchmark of many watches on one key.
 #[cfg(not(simulated))]
 mod watchers;
 

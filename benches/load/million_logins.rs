@@ -18,11 +18,11 @@ const WARM_UP: usize = 5_000;
 /// Number of connections. Each sends its next login as soon as the previous one returns.
 const CONNECTIONS: usize = 64;
 
-/// Number of users that log in. Each user reaches the per-user token limit, and together they stay below the global
-/// limit.
+/// Number of users that log in. Each user reaches the limit on tokens per user, but their tokens together stay below
+/// the limit for all users.
 const USERS: usize = 16;
 
-/// Pause between two puts, so that the putting client observes the load without adding much to it.
+/// Pause between two puts, so that the client that measures put latency adds little load.
 const PAUSE: Duration = Duration::from_millis(10);
 
 /// Maximum growth of the member's memory after the [`WARM_UP`] logins, in MiB.
@@ -102,7 +102,7 @@ async fn log_in(connections: &[(String, Client)], times: usize) {
     }
 }
 
-/// Returns the p99 latency of `client`'s puts while the given future runs, in seconds.
+/// Returns the p99 latency of `client`'s puts while the future `load` runs, in seconds.
 async fn p99_put_latency_during(client: Client, load: impl Future<Output = ()>) -> f64 {
     let done = Arc::new(AtomicBool::new(false));
     let is_done = Arc::clone(&done);

@@ -1,5 +1,5 @@
-//! Measures put throughput with closed-loop clients. Puts that wait for the disk at the same time share one sync (group
-//! commit), so many clients achieve a much higher rate than one.
+//! Measures put throughput with clients that each wait for a response before their next put. Puts that wait for the
+//! disk at the same time share one sync (group commit), so many clients achieve a much higher rate than one.
 
 use crate::client::Client;
 use crate::syncs::SyncCountingMember;
@@ -8,17 +8,17 @@ use std::time::{Duration, Instant};
 
 const CLIENTS: usize = 64;
 
-/// The same number of clients as in `grants.rs`, so that the difference between the two rates shows the extra cost of a
-/// grant over a put.
+/// Number of clients in the measurement with few clients. It equals the number in `grants.rs`, so that comparing the
+/// put rate with the grant rate shows the extra cost of a permission grant.
 const FEW_CLIENTS: usize = crate::grants::PARALLEL;
 
 /// Duration of the measurement for each number of clients.
 const DURATION: Duration = Duration::from_secs(5);
 
-/// Delay added to each sync to imitate a slow disk.
+/// Delay added to each disk sync to imitate a slow disk.
 const SLOW_SYNC: Duration = Duration::from_millis(5);
 
-/// Minimum number of puts per sync with [`CLIENTS`] clients.
+/// Minimum number of puts that must share one disk sync, on average, when [`CLIENTS`] clients write.
 const PUTS_PER_SYNC_MIN: f64 = 16.0;
 
 /// Minimum put rate of `CLIENTS` clients on a slow disk, as a multiple of the rate of one client.

@@ -1,5 +1,5 @@
-//! Runs a member whose syncs are counted and delayed. This is done by preloading `syncs.c`, which is compiled here with
-//! the C compiler that Rust uses for linking.
+//! Runs a member whose disk syncs are counted and delayed by a preloaded library. The library is built from `syncs.c`
+//! with the C compiler that Rust uses for linking.
 
 use crate::harness::Cluster;
 use std::fs;
@@ -7,13 +7,13 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
-/// A running member whose syncs are counted.
+/// A running member whose disk syncs are counted.
 pub(crate) struct SyncCountingMember {
     pub(crate) cluster: Cluster,
 }
 
 impl SyncCountingMember {
-    /// Starts a single-member cluster in which `delay` is added to each sync.
+    /// Starts a single-member cluster in which `delay` is added to each disk sync.
     pub(crate) fn start(delay: Duration) -> SyncCountingMember {
         let mut cluster = Cluster::prepare(1, &[]);
         let library = cluster.directory().join("syncs.so");
@@ -37,7 +37,7 @@ impl SyncCountingMember {
         SyncCountingMember { cluster }
     }
 
-    /// Returns the number of syncs so far.
+    /// Returns the number of disk syncs that the member has made so far.
     pub(crate) fn syncs(&self) -> u64 {
         let count = fs::read(self.cluster.directory().join("syncs")).unwrap();
         u64::from_le_bytes(count.try_into().unwrap())

@@ -51,7 +51,8 @@ impl Server {
         Client::anonymous(&self.address())
     }
 
-    /// Shuts the server down gracefully and starts it again. Returns the time from the start until it serves a read.
+    /// Shuts the server down gracefully and starts it again. Returns the time from the new start until the server
+    /// serves a read.
     pub(crate) fn restart(&mut self) -> Duration {
         let start = match self {
             Server::Gatehouse(cluster) => {

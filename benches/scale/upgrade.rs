@@ -1,5 +1,5 @@
-//! Fills a store with an earlier build, then compares the start-up time of that build and of this one on the store. The
-//! environment variable `GATEHOUSE_EARLIER` names the earlier executable.
+//! Fills a store with an earlier build of Gatehouse, then compares how long that build and the current one take to
+//! start on the store. The environment variable `GATEHOUSE_EARLIER` names the earlier executable.
 
 use crate::client::block_on;
 use crate::harness::{Cluster, Member, eventually};

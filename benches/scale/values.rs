@@ -8,7 +8,7 @@ const SIZES: [usize; 2] = [200_000, 500_000];
 
 const VALUE_BYTES: usize = 2 << 10;
 
-/// Wait before the disk use is measured, so that the server can finish deferred work.
+/// Time to wait before measuring the disk use, so that the server can finish its background work.
 const SETTLE_TIME: Duration = Duration::from_secs(10);
 
 pub(crate) fn measure() {

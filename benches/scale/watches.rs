@@ -126,7 +126,7 @@ async fn open(
     responses
 }
 
-/// Puts the watched keys round-robin. Each value is the time at which its put began, in microseconds since `start`.
+/// Writes to the watched keys in turn. Each value holds the time at which its put began, in microseconds since `start`.
 async fn write(client: Client, case: &'static WatchWorkload, writer: usize, start: Instant) {
     let watches = case.streams * case.watches_per_stream;
     for number in (writer..case.puts).step_by(case.writers) {

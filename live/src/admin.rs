@@ -1,4 +1,5 @@
-//! Admin operations before and after plans: inspecting the cluster's auth state and removing the plans' data.
+//! Admin operations that run before and after each test plan. They read the cluster's auth state and remove the data
+//! that the plan created.
 
 use crate::error::LiveError;
 use crate::members::AdminClient;
@@ -13,10 +14,10 @@ use pb::watch_request::RequestUnion;
 use std::time::Duration;
 use tokio::time::timeout;
 
-/// Timeout for the watch that finds the revisions written by other clients.
+/// Timeout of the watch that finds out which revisions were created by clients outside the test plan.
 const WATCH_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Auth state of the cluster before the first plan.
+/// Auth state of the cluster before the first test plan runs.
 #[derive(Clone, Debug)]
 pub(crate) struct InitialAuthState {
     /// Whether authentication was enabled.
@@ -58,7 +59,8 @@ impl AdminClient {
         Ok(response.await?.roles)
     }
 
-    /// Waits until every member is up to date, so that the next plan's clients cannot see the previous plan's state.
+    /// Waits until every member is up to date, so that the clients of the next test plan cannot see data of the
+    /// previous one.
     pub(crate) async fn catch_up(&self) -> Result<(), LiveError> {
         for (member, channel) in (1..).zip(&self.channels) {
             let what = format!("reading at {}", self.url(member));
@@ -80,7 +82,8 @@ impl AdminClient {
         Ok(response.await?.header.map_or(0, |header| header.revision))
     }
 
-    /// Finds the revisions after `base` that changed keys outside the plan's namespace.
+    /// Finds the revisions after `base` that were created by clients outside the test plan, that is, those that changed
+    /// keys outside `names`.
     pub(crate) async fn revisions(
         &self,
         base: i64,
@@ -145,7 +148,8 @@ impl AdminClient {
         }
     }
 
-    /// Disables authentication, as plans expect at their start, unless the cluster has other users.
+    /// Disables authentication, because test plans expect it to be off at their start. Does nothing if the cluster has
+    /// users other than root.
     pub(crate) async fn disable_auth_unless_shared(
         &self,
         initial: &InitialAuthState,
@@ -165,7 +169,8 @@ impl AdminClient {
         self.log_in().await.map(drop)
     }
 
-    /// Removes a plan's keys, users and roles, and restores the original authentication setting.
+    /// Removes a test plan's keys, users and roles. Then authentication is enabled or disabled again, as it was in
+    /// `initial`.
     pub(crate) async fn clean(
         &self,
         initial: &InitialAuthState,
@@ -230,7 +235,7 @@ impl AdminClient {
     }
 }
 
-/// Returns a range request for a key that is not expected to exist.
+/// Returns a Range request for a key that is not expected to exist. It serves as a cheap linearizable read.
 fn probe_request() -> pb::RangeRequest {
     pb::RangeRequest {
         key: "\0".into(),
@@ -238,7 +243,8 @@ fn probe_request() -> pb::RangeRequest {
     }
 }
 
-/// Treats an error containing `text` as success, because an earlier attempt of the retried delete may have succeeded.
+/// Treats an error that contains `text` as success. A retried delete fails with "not found" if an earlier attempt
+/// succeeded.
 fn ignore_not_found(result: Result<(), LiveError>, text: &str) -> Result<(), LiveError> {
     match result {
         Err(LiveError::Cluster(message)) if message.contains(text) => Ok(()),

@@ -13,8 +13,8 @@ use std::time::Duration;
 const EXIT_CODES: &str = "Exit codes: 0 no violation; 1 safety violation; 2 usage, bad input or a cluster that cannot be \
                           used; 3 no progress; 5 undecided";
 
-/// Runs concurrent clients against a running Gatehouse or etcd cluster, and checks every auth decision from their
-/// responses.
+/// Runs concurrent clients against a running Gatehouse or etcd cluster, and uses the responses to check that every call
+/// was correctly allowed or denied.
 ///
 /// Without scenarios, it generates plans until the time limit or Ctrl-C, then reports the results so far. It writes
 /// only keys, users and roles with its own prefix, and removes them afterwards. It enables authentication while it
@@ -45,27 +45,27 @@ pub(crate) struct Args {
     /// Private key of the client certificate
     #[arg(long, value_name = "FILE", requires = "cert")]
     key: Option<PathBuf>,
-    /// Time limit in minutes; scenarios repeat until it is reached. Without it, each scenario runs once
+    /// Time limit in minutes. Scenarios repeat until the limit is reached. Without a limit, each scenario runs once
     #[arg(long, value_name = "M", value_parser = parse_minutes)]
     pub(crate) minutes: Option<Duration>,
-    /// Seed of the first plan; each further plan adds 1
+    /// Seed of the first plan. Each further plan uses the next number
     #[arg(long, value_name = "N", default_value_t = 1)]
     pub(crate) seed: u64,
-    /// Shell command for a fault: kill and restart, pause and resume, partition and heal; $MEMBER is the member's number and
-    /// $ENDPOINT its URL. May be given several times
+    /// Shell command that injects or ends a fault. FAULT is kill, restart, pause, resume, partition or heal. In the
+    /// command, $MEMBER is the member's number and $ENDPOINT is its URL. May be given several times
     #[arg(long, value_name = "FAULT=COMMAND", value_parser = parse_fault_command)]
     on: Vec<(String, String)>,
     /// Stop at the first safety violation
     #[arg(long)]
     pub(crate) until_violation: bool,
-    /// Run even if the cluster has other users. Leaves those users unchanged and authentication on
+    /// Run even if the cluster has users other than root. Those users are not changed, and authentication stays enabled
     #[arg(long)]
     pub(crate) beside_others: bool,
-    /// Only remove the keys, users and roles left by killed runs; the root user and the authentication setting are
-    /// unchanged
+    /// Run no plans, and only remove the keys, users and roles that killed runs of this program left behind. The root
+    /// user and the authentication setting are not changed
     #[arg(long, conflicts_with_all = ["scenarios", "minutes", "beside_others"])]
     pub(crate) clean: bool,
-    /// Directory for the histories of failed plans and of the first plan
+    /// Directory in which to save the history of the first plan and of every failed plan
     #[arg(long, value_name = "DIR", default_value = "reports/live")]
     pub(crate) report: PathBuf,
     /// Output format on stdout: human-readable lines, or one JSON object per plan

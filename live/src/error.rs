@@ -1,17 +1,17 @@
-//! Errors that prevent a verdict.
+//! Errors that stop `gatehouse-live` before it can check a history.
 
 use gatehouse_clients::plan::scenarios::ScenarioError;
 use gatehouse_judge::history_file::HistoryError;
 use std::io;
 use tonic::Status;
 
-/// An error that ends the program without a verdict.
+/// An error that ends the program before the checker has reached a verdict.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum LiveError {
     /// The command-line arguments are invalid or cannot be used with this cluster.
     #[error("{0}")]
     Usage(String),
-    /// A cluster operation before or after a plan failed.
+    /// An admin request to the cluster failed before or after a test plan.
     #[error("cluster error: {0}")]
     Cluster(String),
     /// A scenario cannot be read.

@@ -23,12 +23,12 @@ pub(crate) const FAULT_KINDS: [(&str, &str); 3] = [
     ("partition", "heal"),
 ];
 
-/// Range of the delay before a generated fault, in milliseconds.
+/// Bounds of the random delay before a generated fault starts, in milliseconds.
 const START_DELAY_MS: Span = Span {
     low: 0,
     high: 1_000,
 };
-/// Range of the duration of a generated fault, in milliseconds.
+/// Bounds of the random duration of a generated fault, in milliseconds.
 const DURATION_MS: Span = Span {
     low: 200,
     high: 3_000,
@@ -42,7 +42,7 @@ const FAULT_PROBABILITY: f64 = 0.5;
 pub(crate) struct FaultCommands(pub(crate) BTreeMap<String, String>);
 
 impl FaultCommands {
-    /// Generates the faults of a generated plan, using only kinds that have a command.
+    /// Generates random faults for the plan with this seed. Only kinds of faults that have an `--on` command are used.
     pub(crate) fn generate_faults(&self, seed: u64) -> Vec<Fault> {
         let mut rng = Rng::new(seed, RngPurpose::Faults);
         let mut faults = Vec::new();
@@ -69,8 +69,8 @@ impl FaultCommands {
         faults
     }
 
-    /// Records the action `what` in the history and runs its command on `member`. Does nothing if the action has no
-    /// command.
+    /// Runs the shell command for the action `what` (such as `kill` or `restart`) on `member`, and records the action
+    /// in the history. Does nothing if the action has no command.
     async fn run(
         &self,
         site: &dyn ClientEnvironment,
@@ -100,8 +100,8 @@ impl FaultCommands {
     }
 }
 
-/// Maps a fault to its action, its recovery action and its target members. Returns `None` if no command can perform the
-/// fault.
+/// Returns the name of the action that injects the fault, the name of the action that ends it, and the members that it
+/// targets. Returns `None` if `--on` does not support this kind of fault.
 fn fault_actions(kind: &FaultKind) -> Option<(&'static str, Option<&'static str>, Chosen)> {
     let one_of = |list: &Vec<u64>| Chosen::Rotate(list.clone());
     Some(match kind {
@@ -123,7 +123,7 @@ fn fault_actions(kind: &FaultKind) -> Option<(&'static str, Option<&'static str>
     })
 }
 
-/// Returns the names of the plan's faults that have no command.
+/// Returns the names of the kinds in `faults` that cannot be injected because they have no `--on` command.
 pub(crate) fn unsupported_faults(faults: &[Fault], commands: &FaultCommands) -> Vec<String> {
     let name = |fault: &Fault| {
         let json = serde_json::to_value(&fault.kind).ok()?;
@@ -142,7 +142,8 @@ pub(crate) fn unsupported_faults(faults: &[Fault], commands: &FaultCommands) -> 
     names
 }
 
-/// Injects a fault at its scheduled time, then runs its recovery action even if the plan has finished in the meantime.
+/// Injects a fault at its scheduled time. An injected fault is always ended by its recovery command, even if the plan
+/// has finished in the meantime.
 pub(crate) async fn inject(
     site: Arc<dyn ClientEnvironment>,
     members: Arc<AdminClient>,

@@ -1,5 +1,5 @@
 //! `gatehouse-live` runs concurrent clients against a real cluster and checks the responses that they receive. It uses
-//! the simulator's plans and clients. `docs/live.md` describes its flags.
+//! the same test plans and client code as the simulator. `docs/live.md` describes its flags.
 //!
 //! ```console
 //! $ gatehouse-live --endpoints 127.0.0.1:2379 --minutes 2

@@ -86,7 +86,7 @@ impl AdminClient {
         self.endpoints.len() as u64
     }
 
-    /// Maps a plan's member number to a member of this cluster, wrapping around if the cluster is smaller.
+    /// Maps a member number from a test plan to a member of this cluster. Numbers above the cluster's size wrap around.
     pub(crate) fn wrap_member(&self, member: u64) -> u64 {
         member.saturating_sub(1) % self.count() + 1
     }
@@ -100,7 +100,7 @@ impl AdminClient {
         usize::try_from(self.wrap_member(member) - 1).unwrap_or_default()
     }
 
-    /// Opens a new channel to a member, separate from the admin channels.
+    /// Opens a new gRPC channel to a member. The channel is not shared with admin requests.
     pub(crate) fn connect(&self, member: u64) -> Channel {
         open_channel(&self.endpoints[self.index_of(member)], self.tls.clone())
     }
@@ -115,7 +115,7 @@ impl AdminClient {
         locked(&self.token).clone()
     }
 
-    /// Returns the number of the last known leader.
+    /// Returns the member number of the last known leader.
     pub(crate) fn leader(&self) -> Option<u64> {
         locked(&self.leader_info).leader
     }

@@ -1,4 +1,4 @@
-//! Prefixes the keys, users and roles of a plan, so that they cannot collide with other data in the cluster.
+//! Prefixes the keys, users and roles of a test plan, so that they cannot collide with other data in the cluster.
 
 use gatehouse_judge::record::{Compare, Grant, Op, Pair, Reply};
 use gatehouse_judge::text::Text;
@@ -6,7 +6,7 @@ use gatehouse_judge::text::Text;
 /// Name of the root user and the root role. Both are shared by the whole cluster and are never prefixed.
 pub(crate) const ROOT: &str = "root";
 
-/// Prefixes of a plan's keys, users and roles in the cluster.
+/// The prefixes that separate one test plan's keys, users and roles from other data in the cluster.
 #[derive(Clone, Debug)]
 pub(crate) struct Namespace {
     /// Prefix of every key. Ends with `/`.
@@ -15,11 +15,11 @@ pub(crate) struct Namespace {
     name_prefix: String,
 }
 
-/// Common prefix of the namespaces of all plans of all runs.
+/// Prefix that starts every key, user name and role name that `gatehouse-live` creates, apart from `root`.
 pub(crate) const RUN_PREFIX: &str = "gatehouse-live/";
 
 impl Namespace {
-    /// Returns the namespace that covers all plans of all runs.
+    /// Returns the namespace that covers the data of every plan that `gatehouse-live` has ever run.
     pub(crate) fn all_runs() -> Namespace {
         Namespace {
             key_prefix: RUN_PREFIX.to_owned(),

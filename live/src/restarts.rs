@@ -1,15 +1,16 @@
-//! Discards local reads from members that are catching up after a restart.
+//! Discards the outcomes of local reads, such as serializable gets, at members that are catching up after a restart.
 //!
-//! A killed member restarts from the state on its disk, which may predate the plan. Until the member has caught up, the
-//! plan's calls cannot explain its local state.
+//! A killed member restarts from the state on its disk, which may be older than the test plan. Until the member has
+//! caught up, it can return data that none of the plan's calls wrote.
 
 use gatehouse_judge::record::{Event, Outcome, What};
 use std::collections::BTreeMap;
 
-/// Prefix of the text of a kill fault in a history. The member's number follows it.
+/// Start of the description of a kill fault in a history, as in `kill n2`. The member's number follows the prefix.
 const KILL_PREFIX: &str = "kill n";
 
-/// Number of times a member has been killed, now and at its last successful linearizable call.
+/// Counts how often a member has been killed: in total, and up to its last successful linearizable call. If the counts
+/// differ, the member may still be catching up.
 #[derive(Clone, Copy, Default)]
 struct KillCounts {
     killed: u32,
@@ -20,11 +21,12 @@ struct KillCounts {
 struct PendingCall {
     member: u64,
     is_local: bool,
-    /// Kill counts of the member when the call was sent.
+    /// The member's kill counts at the time when the call was sent.
     kills: KillCounts,
 }
 
-/// Marks the outcome of a local read as unknown if its member had been killed and had not caught up yet.
+/// Sets the outcome of a local read, such as a serializable get, to unknown if the member that served it had been
+/// killed and had not caught up yet.
 pub(crate) fn discard_stale_local_reads(events: &mut [Event]) {
     let mut members: BTreeMap<u64, KillCounts> = BTreeMap::new();
     let mut calls = BTreeMap::new();
@@ -65,7 +67,7 @@ pub(crate) fn discard_stale_local_reads(events: &mut [Event]) {
     }
 }
 
-/// Marks the outcome of every call as unknown.
+/// Sets the outcome of every call to unknown, so that the checker draws no conclusions from the responses.
 pub(crate) fn discard_all_outcomes(events: &mut [Event]) {
     for event in events {
         if let What::Return { outcome, .. } = &mut event.what {

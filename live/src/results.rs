@@ -40,7 +40,7 @@ pub(crate) struct SessionResults {
     start: Instant,
     plans: u64,
     calls: u64,
-    /// Number of failed plans by verdict: violation, stuck, undecided.
+    /// Number of failed plans for each verdict, in the order `violation`, `stuck`, `undecided`.
     failed: [u64; 3],
 }
 
@@ -74,7 +74,8 @@ impl SessionResults {
         self.progress.set_message(message);
     }
 
-    /// Counts and prints the result of a finished plan. Saves its history if it failed or is the first plan.
+    /// Counts and prints the result of a finished plan. Saves the plan's history if the plan failed or was the first
+    /// one to run.
     pub(crate) fn add(&mut self, result: &PlanResult) -> Result<(), LiveError> {
         let (verdict, header) = (&result.verdict, &result.history.header);
         let is_saved = self.plans == 0 || verdict.kind != VerdictKind::Ok;

@@ -1,5 +1,5 @@
-//! Translates between the cluster's revisions and a plan's. A plan's revisions are those of an initially empty store
-//! with no other writers.
+//! Translates between cluster revisions and plan revisions. A test plan numbers its revisions as if the store had
+//! started empty and had no other writers.
 
 use gatehouse_judge::record::{Event, Op, Operand, Outcome, Reply, What};
 
@@ -9,12 +9,13 @@ const INITIAL_REVISION: i64 = 1;
 /// A revision that no key ever has.
 const IMPOSSIBLE_REVISION: i64 = -1;
 
-/// Mapping from the cluster's revisions to a plan's revisions.
+/// Mapping from the cluster's revisions to a test plan's revisions, which are numbered as if the store had started
+/// empty and had no other writers.
 #[derive(Clone, Debug)]
 pub(crate) struct RevisionMap {
     /// The cluster's revision when the plan began.
     pub(crate) base: i64,
-    /// Revisions after `base` that other clients created, in ascending order.
+    /// Revisions after `base` that were created by clients outside the plan, in ascending order.
     pub(crate) foreign: Vec<i64>,
 }
 
@@ -51,7 +52,8 @@ fn for_each_revision(op: &mut Op, change: &mut impl FnMut(RevisionUse, &mut i64)
     }
 }
 
-/// Converts the revisions in `op` from the plan's to the cluster's, assuming that no other client writes.
+/// Converts the revisions in `op` from plan revisions to cluster revisions. `base` is the cluster's revision when the
+/// plan began. Assumes that no client outside the plan writes.
 pub(crate) fn convert_op_to_cluster(base: i64, op: &mut Op) {
     for_each_revision(op, &mut |_, revision| {
         *revision = RevisionMap::to_cluster(base, *revision);
@@ -59,7 +61,8 @@ pub(crate) fn convert_op_to_cluster(base: i64, op: &mut Op) {
 }
 
 impl RevisionMap {
-    /// Converts a plan revision to a cluster revision, assuming that no other client writes.
+    /// Converts a plan revision to a cluster revision. `base` is the cluster's revision when the plan began. Assumes
+    /// that no client outside the plan writes.
     fn to_cluster(base: i64, revision: i64) -> i64 {
         match revision {
             0 => 0,
@@ -69,7 +72,7 @@ impl RevisionMap {
         }
     }
 
-    /// Converts a cluster revision to a plan revision.
+    /// Converts a cluster revision to a plan revision, which counts only the writes of the plan's own clients.
     fn to_plan(&self, revision: i64) -> i64 {
         if revision == 0 {
             return 0;
@@ -82,7 +85,8 @@ impl RevisionMap {
             .saturating_sub(foreign)
     }
 
-    /// Rewrites the revisions in all recorded requests and responses as plan revisions.
+    /// Converts the revisions in all recorded requests and responses to plan revisions, which count only the writes of
+    /// the plan's own clients.
     pub(crate) fn convert_events(&self, events: &mut [Event]) {
         let mut ambiguous = Vec::new();
         for event in events {
@@ -111,7 +115,8 @@ impl RevisionMap {
         }
     }
 
-    /// Rewrites the revisions in a request as plan revisions. Returns whether the request reads at a revision.
+    /// Corrects the revisions in a recorded request for writes by clients outside the plan. Returns whether the request
+    /// reads at a specific revision.
     fn convert_request(&self, op: &mut Op) -> bool {
         let mut reads = false;
         for_each_revision(op, &mut |usage, revision| {

@@ -1,4 +1,4 @@
-//! Runs one plan on the cluster, from setup to verdict.
+//! Runs one test plan on a real cluster: the set-up, the clients and faults, and the check of the history.
 
 use crate::admin::InitialAuthState;
 use crate::error::LiveError;
@@ -21,10 +21,10 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-/// Stack size of the checker thread, in bytes. The search for an order recurses deeply.
+/// Stack size of the checker thread, in bytes. The search for a linearization recurses deeply.
 const CHECKER_STACK_BYTES: usize = 64 << 20;
 
-/// Interval at which a running plan checks for an interrupt.
+/// Interval at which a running plan checks whether Ctrl-C or SIGTERM has been received.
 const INTERRUPT_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Result of running one plan.
@@ -53,7 +53,8 @@ pub(crate) struct PlanRunner {
 }
 
 impl PlanRunner {
-    /// Runs a plan in the namespace `names`, removes its data from the cluster, and checks its history.
+    /// Runs a plan with the key and name prefixes in `names`. Then removes the plan's data from the cluster and checks
+    /// the recorded history.
     pub(crate) async fn run_plan(
         &self,
         plan: Arc<Plan>,
@@ -104,7 +105,8 @@ impl PlanRunner {
         })
     }
 
-    /// Returns a `Stuck` result if a member has stopped serving, to explain why a plan could not run.
+    /// Checks whether a plan failed to run because a member has stopped serving requests. If so, returns a result with
+    /// the verdict `Stuck`.
     pub(crate) async fn check_outage(&self, plan: &Plan, seed: u64) -> Option<PlanResult> {
         let member = self
             .members
@@ -121,8 +123,8 @@ impl PlanRunner {
         })
     }
 
-    /// Brings the cluster into the state in which plans start, and returns its revision. On failure, restores the
-    /// original authentication setting.
+    /// Brings the cluster into the state that plans expect at their start, and returns the cluster's revision. On
+    /// failure, restores the original authentication setting.
     async fn prepare(&self, names: &Namespace) -> Result<i64, LiveError> {
         let prepared = async {
             self.members
@@ -180,7 +182,8 @@ impl PlanRunner {
         }
     }
 
-    /// Runs the plan's setup, clients and faults. Returns the failure that the run itself detected, if any.
+    /// Runs the plan's set-up, clients and faults. Returns a failure that is evident without the checker, such as a
+    /// timeout or a member that is down.
     async fn execute(&self, live: &Arc<LiveSite>) -> Result<Option<RunFailure>, LiveError> {
         let site = || Arc::clone(live) as Arc<dyn ClientEnvironment>;
         let plan = live.plan();
@@ -257,7 +260,7 @@ fn run_failure(kind: VerdictKind, property: &str, sentence: String) -> RunFailur
     }
 }
 
-/// Runs the checker on a thread with a stack large enough for its search.
+/// Runs the checker on a thread whose stack is large enough for the recursive search for a linearization.
 async fn check_history(history: History) -> Result<(Verdict, History), LiveError> {
     let (sender, receiver) = tokio::sync::oneshot::channel();
     let check = move || {

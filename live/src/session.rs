@@ -157,7 +157,7 @@ fn ensure_cluster_is_usable(
     }
 }
 
-/// Generates the plan for a seed, using only faults that have commands.
+/// Generates the plan for a seed, using only kinds of faults that have an `--on` command.
 fn generate_plan(seed: u64, runner: &PlanRunner) -> Plan {
     let mut plan = live_plan(seed);
     plan.faults = runner.commands.generate_faults(seed);
@@ -170,8 +170,8 @@ fn generate_plan(seed: u64, runner: &PlanRunner) -> Plan {
     plan
 }
 
-/// Adds the setup steps that create root and enable authentication, if missing, so that the history matches a cluster
-/// where auth is already on.
+/// Adds set-up steps that create root and enable authentication, unless the plan already has them. The recorded history
+/// then accounts for a cluster in which auth was enabled from the start.
 fn add_auth_setup(plan: &mut Plan) {
     let has = |wanted: fn(&Op) -> bool| plan.setup.iter().any(|step| wanted(&step.op));
     let (user, role) = (|| ROOT.into(), || ROOT.into());

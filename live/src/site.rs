@@ -31,7 +31,7 @@ pub(crate) struct LiveSite {
     labels: Labels,
     members: Arc<AdminClient>,
     names: Namespace,
-    /// The cluster's revision before the first step.
+    /// The cluster's revision before the plan's first step.
     base: i64,
     /// Whether the cluster already had a root user before the plan.
     has_root: bool,
@@ -69,7 +69,8 @@ impl LiveSite {
         }
     }
 
-    /// Marks the setup as finished. Later calls without a token are no longer sent as root.
+    /// Records that the set-up has finished. During the set-up, calls without a token are sent as root; from now on
+    /// they are sent anonymously.
     pub(crate) fn finish_setup(&self) {
         self.is_setup_done.store(true, Ordering::Relaxed);
     }
@@ -143,7 +144,8 @@ impl ClientEnvironment for LiveSite {
         self.push(&mut self.lock_recorded(), what);
     }
 
-    /// Ignores unmet expectations: they describe the simulated cluster and need not hold for a real one.
+    /// Ignores a step whose outcome differs from its `expect`. Such expectations describe the simulated cluster and
+    /// need not hold for a real one.
     fn unmet(&self, _call: u64, _sentence: String) {}
 
     fn connect(&self, member: u64, _certificate: Option<&str>) -> Channel {
@@ -201,7 +203,8 @@ impl ClientEnvironment for LiveSite {
             .clone()
     }
 
-    /// Recognises a JWT by its three parts. Only the cluster can verify the claims, so they are left empty.
+    /// Returns placeholder claims if `token` has the three parts of a JWT, and `None` otherwise. Only the cluster can
+    /// verify the real claims.
     fn signed(&self, call: u64, token: &str, is_forged: bool) -> Option<Signed> {
         (token.split('.').count() == 3).then(|| Signed {
             call,

@@ -1,6 +1,7 @@
-//! Benchmark of the simulator. It prints the two figures that determine how much a night of fuzzing covers: seeds per
-//! minute of the login scenario (three members, about 70 calls, 8 virtual seconds, including the checker), and virtual
-//! seconds per real second of an idle cluster.
+//! Benchmark of the simulator. It prints two figures that determine how much a night of fuzzing covers:
+//!
+//! - runs per minute of the login scenario (three members, about 70 calls, 8 virtual seconds), including the checker;
+//! - virtual seconds simulated per real second for an idle cluster.
 //!
 //! Run it with `cargo bench -p gatehouse-sim`. The first figure is measured with one job and with one job per
 //! processor.
@@ -12,7 +13,7 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Instant;
 
-/// Number of seeds per measurement, about ten seconds of work.
+/// Number of seeds to run per measurement. They take about ten seconds in total.
 const SEEDS: u64 = 200;
 
 /// Duration of the idle run in virtual seconds.

@@ -13,7 +13,8 @@ use std::sync::Arc;
 
 const LIVE_PLANS: u64 = 40;
 
-/// Maximum number of lines in a readable explanation, including the description of the preceding state.
+/// Maximum number of lines that the checker's explanation of a violation may have and still count as readable. This
+/// includes its description of the state before the violation.
 const EXPLANATION_LINES_MAX: usize = 32;
 
 fn run_scenario(name: &str, seed: u64, bug: Option<&str>, brief: bool) -> Run {
@@ -52,8 +53,9 @@ fn correct_runs_pass_the_client_only_check() {
     }
 }
 
-/// Plans for real clusters are checked without member events. This test simulates such plans and requires that none is
-/// a violation and at least 90 % are "ok".
+/// Histories from real clusters contain only client calls, without events reported by members. This test simulates the
+/// plans generated for real clusters and checks them in the same way. No verdict may be a violation, and at least 90 %
+/// must be "ok".
 #[test]
 fn generated_live_plans_mostly_pass_the_client_only_check() {
     let options = Options {

@@ -1,5 +1,6 @@
-//! Tests of whole runs: the verdicts for lack of progress, insufficient coverage and unmet scenario expectations; the
-//! injection and healing of each kind of fault; and the recorded outcomes of raft messages.
+//! Tests of whole simulation runs. They cover the verdicts for lack of progress, insufficient coverage and unmet
+//! scenario expectations. They also cover the injection and healing of each kind of fault, and the recording of whether
+//! raft messages were delivered.
 
 #![expect(clippy::unwrap_used, reason = "tests panic on unexpected errors")]
 
@@ -233,7 +234,8 @@ at_ms = 0
     assert_eq!(verdict(&run), (VerdictKind::Ok, None), "{}", run.verdict);
 }
 
-/// Returns the send time, the outcome and the group of every raft message in a run.
+/// Returns every raft message of a run as its send time, its delivery outcome, and the group of identical messages in
+/// which the history stores it.
 fn messages(run: &Run) -> Vec<(u64, &MessageEnd, &Messages)> {
     let events = run.history.events.iter();
     let groups = events.flat_map(|event| match &event.what {

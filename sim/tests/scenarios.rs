@@ -1,5 +1,6 @@
-//! Runs every scenario on its pinned seeds, runs its planted bugs on the first pinned seed, and checks determinism and
-//! password leaks. Each case is a separately named test, so that a failure identifies the case.
+//! Runs every scenario on its pinned seeds, which are the seeds listed in its file. Each planted bug that a scenario
+//! lists is run on the first of these seeds. Further tests check determinism and that no password leaks. Each case is a
+//! separately named test, so that a failure identifies the case.
 
 #![expect(clippy::unwrap_used, reason = "tests panic on unexpected errors")]
 
@@ -62,7 +63,8 @@ fn describe_verdict(run: &Run) -> String {
     )
 }
 
-/// Returns one test per pinned seed, which checks that the scenario passes without a planted bug.
+/// Returns one test for each seed listed in the scenario file. Each test checks that the scenario passes without a
+/// planted bug.
 fn pinned_seed_tests(scenario: &Scenario) -> impl Iterator<Item = Trial> {
     scenario.plan.seeds.clone().into_iter().map(|seed| {
         let plan = Arc::clone(&scenario.plan);
@@ -79,8 +81,8 @@ fn pinned_seed_tests(scenario: &Scenario) -> impl Iterator<Item = Trial> {
     })
 }
 
-/// Returns tests that the checker detects each of the scenario's planted bugs on the first pinned seed, both with and
-/// without the scenario's expectations.
+/// Returns the tests for the planted bugs that the scenario lists. Each bug must be detected on the scenario's first
+/// seed, both with and without the scenario's own expectations.
 fn bug_detection_tests(scenario: &Scenario) -> impl Iterator<Item = Trial> {
     let bugs_of = |shown: &ShownBug| {
         let by = shown.by.clone();
@@ -140,8 +142,8 @@ fn caller(run: &Run, number: u64) -> Option<&str> {
         })
 }
 
-/// Returns a test that a seed always produces the same trace hash, with or without logging and regardless of earlier
-/// runs in the process, and that a different seed produces a different hash.
+/// Returns a determinism test for the scenario. The same seed must always produce the same trace hash, with or without
+/// logging and regardless of earlier runs in the process. A different seed must produce a different hash.
 fn determinism_test(scenario: &Scenario) -> Trial {
     let scenario = scenario.clone();
     Trial::test(test_name("repeats", &scenario, "same_hash"), move || {
@@ -205,7 +207,8 @@ fn password_leak_test(scenario: &Scenario) -> Trial {
     )
 }
 
-/// Returns a test that every planted bug is listed in the `shows` field of at least one scenario.
+/// Returns a test that every planted bug has a scenario written to detect it, that is, one that lists the bug in its
+/// `shows` field.
 fn bug_coverage_test(scenarios: &[Scenario]) -> Trial {
     let shown: Vec<Bug> = scenarios
         .iter()

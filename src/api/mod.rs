@@ -17,7 +17,7 @@ pub(crate) use http::waiting::waiting_router;
 pub(crate) use service::CredentialVerifiers;
 use std::sync::Arc;
 
-/// Options for the client-facing API: optional endpoints, browser rules and monitoring.
+/// Options for the client-facing API: optional endpoints, CORS and host name restrictions, and monitoring.
 pub(crate) struct ApiOptions {
     /// Whether the JSON gateway (`/v3/`) is enabled.
     pub(crate) gateway: bool,
@@ -32,7 +32,7 @@ pub(crate) struct ApiOptions {
     pub(crate) closing: WatchedValue<bool>,
 }
 
-/// The routers of one member, one for each kind of listener.
+/// HTTP and gRPC routers of one member, one for each kind of listener.
 pub(crate) struct ApiRouters {
     /// Router for the gRPC services. Any other HTTP/2 request is treated as a call to an unknown method.
     pub(crate) grpc: Router,

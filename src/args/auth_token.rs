@@ -12,7 +12,7 @@ const DEFAULT_JWT_TTL: Duration = Duration::from_secs(300);
 /// Value of `--auth-token`: the kind of token that logins return.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum AuthToken {
-    /// Simple tokens: random strings that every member can look up.
+    /// Simple tokens, as in etcd: random strings that every member can look up in the replicated state.
     Simple,
     /// Signed JSON Web Tokens.
     Jwt(JwtOptions),

@@ -6,7 +6,8 @@ use gatehouse::config::{Member, cluster_id};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-/// Maximum number of members in `--initial-cluster`. Raft sends every entry to each member.
+/// Maximum number of members in `--initial-cluster`. The limit exists because the leader sends every log entry to each
+/// member.
 const MEMBERS_MAX: usize = 9;
 
 /// Flags for the member's name, its data directory and the initial cluster.
@@ -30,7 +31,8 @@ pub(super) struct ClusterArgs {
     )]
     initial_advertise_peer_urls: Vec<HttpUrl>,
 
-    /// All members as name=URL, comma-separated; repeat the name for each further URL [default: this member alone].
+    /// All members of the initial cluster as name=URL, comma-separated; list a member once for each of its URLs
+    /// [default: this member alone].
     #[arg(
         long,
         env = "ETCD_INITIAL_CLUSTER",
@@ -137,8 +139,8 @@ impl ClusterArgs {
     }
 }
 
-/// Builds a member from its peer URLs. The URLs are sorted because the first one determines the member id, which all
-/// members must compute alike.
+/// Builds a member from its name and peer URLs. The member id is derived from the first URL, so the URLs are sorted to
+/// make all members compute the same id.
 fn member(name: &str, urls: &[HttpUrl], cluster_token: &str) -> Member {
     let mut urls: Vec<&HttpUrl> = urls.iter().collect();
     urls.sort_unstable();

@@ -6,7 +6,8 @@ use clap::ValueEnum;
 use gatehouse::config::Retention;
 use std::time::Duration;
 
-/// Minimum retention period. The current revision is sampled ten times per period.
+/// Minimum period for `--auto-compaction-retention`. The limit exists because the current revision is sampled ten times
+/// per period.
 const RETENTION_MIN: Duration = Duration::from_millis(1);
 
 /// Flags that set how much key history automatic compaction retains.
@@ -31,7 +32,7 @@ pub(super) struct CompactionArgs {
 /// Value of `--auto-compaction-mode`: whether history is retained by time or by number of revisions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum CompactionMode {
-    /// Keep the history of a period of time.
+    /// Keep the key history of a period of time.
     Periodic,
     /// Keep a number of revisions.
     Revision,

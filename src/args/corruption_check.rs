@@ -7,7 +7,8 @@ use std::time::Duration;
 /// Flags that schedule corruption checks.
 #[derive(clap::Args, Clone, Debug)]
 pub(super) struct CorruptionCheckArgs {
-    /// Compare this member's data with the other members before serving clients, and stop if it differs from a majority.
+    /// Compare this member's data with that of the other members before serving clients, and stop if it differs from a
+    /// majority's.
     #[arg(long, env = "ETCD_INITIAL_CORRUPT_CHECK", value_name = "BOOL", num_args = 0..=1, require_equals = true,
           default_value_t = COMPARISONS.at_start, default_missing_value = "true", action = clap::ArgAction::Set)]
     initial_corrupt_check: bool,

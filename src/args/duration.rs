@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-/// Duration units and their length in nanoseconds. `ms` comes before `m`, because units are matched by prefix.
+/// Duration units and their length in nanoseconds. `ms` is listed before `m`, because the first unit that is a prefix
+/// of the input is used.
 const UNITS: [(&str, u128); 8] = [
     ("ns", 1),
     ("us", 1_000),
@@ -14,7 +15,8 @@ const UNITS: [(&str, u128); 8] = [
     ("h", 3_600_000_000_000),
 ];
 
-/// Maximum number of decimal places that are used. Further digits are below one nanosecond, even for hours.
+/// Maximum number of decimal places that are read from a duration such as `1.5h`. Further digits are worth less than
+/// one nanosecond, even if the unit is hours.
 const DECIMALS_MAX: usize = 13;
 
 /// Parses a duration in Go's syntax, or in a longer form such as `2days` or `1h 30min`.

@@ -17,7 +17,7 @@ pub(super) struct ListenArgs {
     )]
     listen_client_urls: Option<Vec<HttpUrl>>,
 
-    /// Where clients reach this member, comma-separated; needed with --listen-client-urls.
+    /// URLs at which clients reach this member, comma-separated; required if --listen-client-urls is given.
     #[arg(
         long,
         env = "ETCD_ADVERTISE_CLIENT_URLS",

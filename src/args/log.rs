@@ -45,7 +45,7 @@ pub(super) struct LogArgs {
     #[arg(long, env = "ETCD_LOG_FORMAT")]
     log_format: Option<LogFormat>,
 
-    /// Format of the log, by the names of etcd's libraries: `zap` for json, `capnslog` for console.
+    /// Log format, given as the name of one of etcd's logging libraries: `zap` means json, `capnslog` means console.
     #[arg(long, env = "ETCD_LOGGER", default_value = "capnslog")]
     logger: Logger,
 }
@@ -112,7 +112,7 @@ pub(crate) struct LogSettings {
 /// Log target prefix that matches all of this server's own messages.
 pub(crate) const SERVER_TARGET: &str = "gatehouse";
 
-/// Maps etcd's package names to the modules with the same role.
+/// Maps the package names in etcd's `--log-package-levels` to the Rust modules that do the same job here.
 const PACKAGES: [(&str, &str); 11] = [
     ("*", SERVER_TARGET),
     ("etcdmain", "gatehouse::program"),

@@ -47,17 +47,17 @@ pub(crate) use tls::CertificateSource;
 /// Maximum `--election-timeout`, in milliseconds. The limit is etcd's.
 const ELECTION_TIMEOUT_MS_MAX: u64 = 50_000;
 
-/// Maximum `--auth-token-ttl`, in seconds. etcd accepts any 32-bit number.
+/// Maximum value of `--auth-token-ttl`, in seconds. etcd accepts any 32-bit number.
 const TOKEN_TTL_SECS_MAX: u64 = u32::MAX as u64;
 
-/// Maximum `--max-txn-ops`. It is limited because a transaction blocks every member while it is applied.
+/// Maximum value of `--max-txn-ops`. The limit exists because every member is blocked while it applies a transaction.
 const TXN_OPS_MAX: u64 = 65_536;
 
-/// Maximum `--snapshot-count`. It is limited because a member reads the whole log when it starts.
+/// Maximum value of `--snapshot-count`. The limit exists because a member reads the whole raft log when it starts.
 const SNAPSHOT_COUNT_MAX: u64 = 100_000_000;
 
-/// Minimum `--watch-progress-notify-interval`. Every watch that requests progress notifications can get a message at
-/// this interval.
+/// Minimum value of `--watch-progress-notify-interval`. The limit exists because every watch that requests progress
+/// notifications can get one message per interval.
 const PROGRESS_MIN: Duration = Duration::from_millis(100);
 
 /// Maximum `--watch-progress-notify-interval`.
@@ -103,7 +103,7 @@ pub(crate) struct Args {
     )]
     auth_token: AuthToken,
 
-    /// Lifetime of a simple token after its last use, seconds.
+    /// Lifetime of a simple token after its last use, in seconds.
     #[arg(long, env = "ETCD_AUTH_TOKEN_TTL", value_name = "SECONDS", default_value_t = TOKEN_TTL.as_secs(),
           value_parser = clap::value_parser!(u64).range(1..=TOKEN_TTL_SECS_MAX))]
     auth_token_ttl: u64,
@@ -113,12 +113,13 @@ pub(crate) struct Args {
           value_parser = clap::value_parser!(u32).range(4..=31))]
     bcrypt_cost: u32,
 
-    /// Time between a leader's heartbeats, milliseconds.
+    /// Time between a leader's heartbeats, in milliseconds.
     #[arg(long, env = "ETCD_HEARTBEAT_INTERVAL", value_name = "MS", default_value_t = 100,
           value_parser = clap::value_parser!(u64).range(1..=ELECTION_TIMEOUT_MS_MAX / 5))]
     heartbeat_interval: u64,
 
-    /// How long a member waits for a leader, milliseconds; at least five heartbeats.
+    /// Time without a leader after which a member starts an election, in milliseconds; at least five heartbeat
+    /// intervals.
     #[arg(long, env = "ETCD_ELECTION_TIMEOUT", value_name = "MS", default_value_t = 1000,
           value_parser = clap::value_parser!(u64).range(5..=ELECTION_TIMEOUT_MS_MAX))]
     election_timeout: u64,
@@ -133,13 +134,14 @@ pub(crate) struct Args {
           value_parser = RangedU64ValueParser::<usize>::new().range(1024..=REQUEST_BYTES_MAX as u64))]
     max_request_bytes: usize,
 
-    /// Applied entries after which old log entries are removed; a member that still needs them gets a snapshot.
+    /// Number of applied entries after which old raft log entries are removed; a member that still needs them gets a
+    /// snapshot.
     #[arg(long, env = "ETCD_SNAPSHOT_COUNT", value_name = "COUNT", default_value_t = SNAPSHOT_COUNT,
           value_parser = clap::value_parser!(u64).range(1..=SNAPSHOT_COUNT_MAX))]
     snapshot_count: u64,
 
-    /// Maximum size of keys and values in bytes, including old versions; beyond it, writes are refused. 0 for 2 GiB,
-    /// below 0 for no limit.
+    /// Maximum total size of keys and values in bytes, including old versions; beyond it, writes are refused. 0 means 2
+    /// GiB, and a negative value means no limit.
     #[arg(
         long,
         env = "ETCD_QUOTA_BACKEND_BYTES",
@@ -169,13 +171,14 @@ pub(crate) struct Args {
     #[arg(long, env = "ETCD_WATCH_AUTH", default_value = "changes")]
     watch_auth: WatchAuth,
 
-    /// How often an idle watch gets a progress notification, if it asked for them; a number alone is in milliseconds.
+    /// Interval between progress notifications for an idle watch that requested them; a number without a unit means
+    /// milliseconds.
     #[arg(long, env = "ETCD_WATCH_PROGRESS_NOTIFY_INTERVAL", value_name = "TIME", default_value = "10m",
           value_parser = progress_interval)]
     watch_progress_notify_interval: Duration,
 
-    /// Act as this earlier version, such as 0.1, so that the cluster version does not rise and members of that version can
-    /// join.
+    /// Behave like this earlier Gatehouse version, such as 0.1, so that the cluster version is not raised and members
+    /// of that version can still join.
     #[arg(long, env = "ETCD_EMULATED_VERSION", value_name = "VERSION", value_parser = parse_emulated_version)]
     emulated_version: Option<Version>,
 
@@ -320,7 +323,8 @@ impl Args {
         })
     }
 
-    /// Builds the settings that are not part of [`Config`], except for listen addresses and HTTP options.
+    /// Builds the settings that are not part of [`Config`]: client connection limits, automatic compaction, monitoring
+    /// and the emulated version. Listen addresses and HTTP options are not set here.
     fn extras(&self) -> Result<ExtraConfig, ArgsError> {
         let mut extras = ExtraConfig::default();
         extras.clients = self.clients.rules();

@@ -20,7 +20,7 @@ pub(crate) enum CertificateSource {
         hosts: Vec<String>,
         /// Validity of the certificate, in years.
         years: u32,
-        /// CA that must have signed the other side's certificate.
+        /// CA certificate file for verifying the certificate that the other end of a connection presents.
         authority: Option<PathBuf>,
     },
 }
@@ -40,12 +40,13 @@ pub(crate) struct TlsArgs {
     #[arg(long, env = "ETCD_TRUSTED_CA_FILE", value_name = "FILE")]
     trusted_ca_file: Option<PathBuf>,
 
-    /// Revocation lists for client certificates, several in PEM or one in DER; reloaded when the file changes.
+    /// Revocation lists for client certificates: a PEM file with one or more lists, or a DER file with one; reloaded
+    /// when the file changes.
     #[arg(long, env = "ETCD_CLIENT_CRL_FILE", value_name = "FILE")]
     client_crl_file: Option<PathBuf>,
 
-    /// Without --cert-file, make a certificate for clients under the data directory. It encrypts
-    /// connections but does not prove who the member is.
+    /// If --cert-file is not given, generate a self-signed certificate for client connections in the data directory. It
+    /// encrypts connections but does not prove the member's identity.
     #[arg(long, env = "ETCD_AUTO_TLS", value_name = "BOOL", num_args = 0..=1, require_equals = true,
           default_value_t = false, default_missing_value = "true", action = clap::ArgAction::Set)]
     auto_tls: bool,
@@ -67,7 +68,8 @@ pub(crate) struct TlsArgs {
     #[arg(long, env = "ETCD_PEER_TRUSTED_CA_FILE", value_name = "FILE")]
     peer_trusted_ca_file: Option<PathBuf>,
 
-    /// Revocation lists for peer certificates, several in PEM or one in DER; reloaded when the file changes.
+    /// Revocation lists for peer certificates: a PEM file with one or more lists, or a DER file with one; reloaded when
+    /// the file changes.
     #[arg(long, env = "ETCD_PEER_CRL_FILE", value_name = "FILE")]
     peer_crl_file: Option<PathBuf>,
 
@@ -82,7 +84,7 @@ pub(crate) struct TlsArgs {
           default_value_t = false, default_missing_value = "true", action = clap::ArgAction::Set)]
     peer_auto_tls: bool,
 
-    /// Lifetime of the certificates that the member makes itself, years; after that, the next start makes new ones.
+    /// Validity of generated self-signed certificates, in years; an expired certificate is replaced at the next start.
     #[arg(long, env = "ETCD_SELF_SIGNED_CERT_VALIDITY", value_name = "YEARS", default_value_t = 1,
           value_parser = clap::value_parser!(u32).range(1..=SELF_SIGNED_YEARS_MAX))]
     self_signed_cert_validity: u32,
@@ -220,7 +222,8 @@ impl TlsArgs {
         })
     }
 
-    /// Returns the TLS flags that were given but have no effect. `clients` and `peers` say whether each side uses TLS.
+    /// Returns the TLS flags that were given but have no effect. `clients` is whether client connections use TLS, and
+    /// `peers` is whether peer connections do.
     pub(super) fn unused_flags(&self, clients: bool, peers: bool) -> Vec<&'static str> {
         let flags = [
             (clients, "cert-file", self.cert_file.is_some()),
@@ -262,8 +265,8 @@ fn file_flag_error(flag: &'static str, file: &Option<PathBuf>, reason: &'static 
     ArgsError::new(flag, file.unwrap_or_default(), reason)
 }
 
-/// Returns the certificate files for client or peer connections. The certificate and the key come with their flag
-/// names, for error messages.
+/// Returns the certificate files for client or peer connections. `certificate` and `key` each pair a flag name, which
+/// is used in error messages, with that flag's value.
 fn files(
     https: bool,
     certificate: (&'static str, &Option<PathBuf>),

@@ -14,8 +14,8 @@ pub(super) fn joined<T: fmt::Display>(values: &[T]) -> String {
         .join(",")
 }
 
-/// Listen addresses in two groups. The first uses TLS if any URL is `https://`, and is plain otherwise. The second
-/// holds the plain addresses that exist alongside TLS ones.
+/// Listen addresses, split into two lists. If any URL is `https://`, the first list holds the TLS addresses and the
+/// second the plaintext ones. Otherwise, the first list holds all addresses and the second is empty.
 pub(super) type ListenAddresses = (Vec<SocketAddr>, Vec<SocketAddr>);
 
 /// Converts listen URLs to socket addresses, grouped by scheme.
@@ -34,8 +34,8 @@ pub(super) fn split_by_scheme(
     })
 }
 
-/// Returns whether the URLs use `https://`. Mixed schemes are an error, because members are reached either with TLS or
-/// without.
+/// Returns whether the URLs use `https://`. Mixing `http://` and `https://` is an error, because either all of the
+/// members are reached over TLS or none is.
 pub(super) fn require_same_scheme(flag: &'static str, urls: &[HttpUrl]) -> Result<bool, ArgsError> {
     let secure = urls.iter().filter(|url| url.secure).count();
     if secure != 0 && secure != urls.len() {

@@ -1,4 +1,5 @@
-//! Cursor over the rows of a bucket, in key order. The buckets themselves are the rows of an unnamed root bucket.
+//! Cursor over the key-value pairs (rows) of a bbolt bucket, in key order. The top-level buckets are themselves the
+//! rows of an unnamed root bucket.
 
 use super::database::{Bucket, Database, Page};
 use super::error::BoltError;
@@ -6,7 +7,8 @@ use super::page::{HEADER_BYTES, LeafElement, PageHeader, PageKind, child, read_u
 use bytes::Bytes;
 use std::io::{Read, Seek};
 
-/// Size in bytes of the header of a bucket's value, which precedes the inline page if there is one.
+/// Size in bytes of the header at the start of a stored bucket. In a small bucket, the bucket's only page follows the
+/// header inline.
 const BUCKET_HEADER_BYTES: usize = 16;
 
 /// A key-value pair in a bbolt bucket.
@@ -27,10 +29,11 @@ pub enum Value {
     Bucket(Bucket),
 }
 
-/// Cursor over the rows of a bucket, in key order. It holds one page per level of the tree in memory.
+/// Cursor over the key-value pairs of a bbolt bucket, in key order. It holds one page per level of the B+tree in
+/// memory.
 #[derive(Debug)]
 pub struct Cursor {
-    /// The bucket to iterate over, until the first call of `next` loads its root page.
+    /// The bucket to iterate over. It becomes `None` when the first call of `next` loads the bucket's root page.
     unopened: Option<Bucket>,
     /// Pages from the root to the current leaf, each with the index of its next element.
     path: Vec<(Page, usize)>,

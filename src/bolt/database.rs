@@ -6,8 +6,8 @@ use super::page::{HEADER_BYTES, PageHeader, PageKind};
 use bytes::Bytes;
 use std::io::{Read, Seek, SeekFrom};
 
-/// Maximum size in bytes of a page with its overflow pages. It is far above what the largest value that etcd accepts
-/// needs.
+/// Maximum size in bytes of a page together with its overflow pages. This is far more than the largest etcd value
+/// requires.
 const PAGE_BYTES_MAX: u64 = 1 << 30;
 
 /// A bbolt file opened for reading, as of its latest commit.
@@ -17,7 +17,7 @@ pub struct Database<F> {
     meta: MetaPage,
 }
 
-/// Location of the rows of a bbolt bucket.
+/// Location of a bucket's key-value pairs in a bbolt file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Bucket {
     /// The rows are in the tree with this root page.
@@ -26,7 +26,7 @@ pub enum Bucket {
     Inline(Bytes),
 }
 
-/// A branch or leaf page.
+/// A branch or leaf page of a bbolt B+tree.
 #[derive(Clone, Debug)]
 pub(super) struct Page {
     pub(super) header: PageHeader,
@@ -71,7 +71,7 @@ impl<F: Read + Seek> Database<F> {
         self.meta.pages
     }
 
-    /// Returns the root page of the tree of buckets.
+    /// Returns the number of the root page of the B+tree that lists the top-level buckets.
     pub(super) fn root(&self) -> u64 {
         self.meta.root
     }

@@ -24,7 +24,7 @@ pub enum BoltError {
     Damaged {
         /// Number of the damaged page.
         page: u64,
-        /// Description of the damage, worded to follow "page N".
+        /// Description of the damage. The error message prints it directly after "page N".
         what: &'static str,
     },
 }

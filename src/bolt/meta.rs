@@ -28,7 +28,7 @@ pub(super) const PAGE_SIZES: [u64; 15] = {
 pub(super) struct MetaPage {
     /// Page size in bytes.
     pub(super) page_size: u64,
-    /// Root page of the tree of buckets.
+    /// Number of the root page of the B+tree that lists the top-level buckets.
     pub(super) root: u64,
     /// Number of pages in the file, including free ones.
     pub(super) pages: u64,

@@ -3,7 +3,7 @@
 /// Size in bytes of the header that every page starts with.
 pub(super) const HEADER_BYTES: usize = 16;
 
-/// Size in bytes of an element, excluding its key and value.
+/// Size in bytes of the fixed part of one element (entry) of a branch or leaf page, excluding its key and value.
 pub(super) const ELEMENT_BYTES: usize = 16;
 
 /// The type of a bbolt page, as stored in the flags of its header.

@@ -85,7 +85,7 @@ proptest! {
         prop_assert_eq!(read(&file).unwrap(), buckets);
     }
 
-    /// The result may be `Ok` or `Err`, but the reader must neither panic nor hang.
+    /// Reading a randomly corrupted file may return `Ok` or `Err`, but must neither panic nor hang.
     #[test]
     fn corrupt_file_never_panics_or_hangs_the_reader(
         changes in proptest::collection::vec((any::<prop::sample::Index>(), any::<u8>()), 1..8),
@@ -145,7 +145,7 @@ fn foreign_or_truncated_file_is_rejected_with_reason() {
     );
 }
 
-/// The files are the output of `etcdctl snapshot save` for two small clusters, including the trailing checksum.
+/// Reads two files that `etcdctl snapshot save` wrote for small clusters. Both still have their trailing checksum.
 #[test]
 fn snapshots_written_by_etcd_are_readable() {
     let directory = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/testdata/etcd");

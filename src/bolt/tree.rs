@@ -1,8 +1,8 @@
 //! Sequential writer for bbolt files that needs only a few pages of memory. Rows arrive in key order, and each page is
 //! emitted as soon as it is full.
 //!
-//! The two meta pages come first but hold the page count and the root page. The caller therefore makes two passes over
-//! the rows, the first one only to count.
+//! The two meta pages come first in the file, but they hold the page count and the root page, which are known only at
+//! the end. The caller therefore goes over the rows twice, the first time only to count the pages.
 
 use super::meta::MetaPage;
 use super::page::{ELEMENT_BYTES, HEADER_BYTES, PageHeader, PageKind};
@@ -37,7 +37,8 @@ impl PageWriter {
         std::mem::take(&mut self.bytes)
     }
 
-    /// Encodes the two meta pages of a file that has `count` pages and whose tree of buckets has the root page `root`.
+    /// Encodes the first two pages of a bbolt file, the meta pages. `count` is the number of pages in the file, and
+    /// `root` is the root page of the B+tree that lists the buckets.
     pub fn first_two(page_size: u64, root: u64, count: u64) -> Vec<u8> {
         let meta = |commit| MetaPage {
             page_size,
@@ -75,7 +76,8 @@ impl PageWriter {
     }
 }
 
-/// Builds the B+tree of one bucket, or the tree of all buckets, and emits its pages to [`PageWriter`].
+/// Builds one bbolt B+tree, either of a bucket's rows or of the list of buckets, and emits its pages to a
+/// [`PageWriter`].
 #[derive(Debug)]
 pub struct TreeBuilder {
     /// The page that is being filled at each level, starting with the leaf level.
@@ -197,8 +199,8 @@ enum ElementPayload {
 }
 
 impl PendingElement {
-    /// Encodes the element. `data_distance` is the distance in bytes from the element to the start of the page's key and value
-    /// data.
+    /// Encodes this element of a bbolt page. `data_distance` is the number of bytes from the element to the start of
+    /// the area that holds the page's keys and values.
     fn bytes(&self, data_distance: usize) -> [u8; ELEMENT_BYTES] {
         let position = u32::try_from(data_distance + self.offset)
             .expect("an offset within a page fits in u32");

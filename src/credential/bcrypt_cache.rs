@@ -1,17 +1,17 @@
-//! Memoised bcrypt for simulations: the real algorithm, run once for each distinct input. Runs hash the same few inputs
-//! repeatedly, which takes a quarter of their time without a cache. A hash depends only on password, cost and salt, so
-//! all runs in a process can share the cache.
+//! Memoised bcrypt for simulations: the real algorithm, run once for each distinct input. Simulations hash the same few
+//! inputs repeatedly, which takes a quarter of their time without a cache. A hash depends only on password, cost and
+//! salt, so all simulations in a process can share the cache.
 
 use crate::platform::random_bytes;
 use bcrypt::{BcryptResult, HashParts, Version};
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
 
-/// Number of distinct salts in simulations. With 16, two users with the same password rarely share a hash, but
-/// different runs often do.
+/// Number of distinct bcrypt salts in simulations. With 16, two users with the same password rarely get the same hash,
+/// while different simulation runs often reuse a cached one.
 const SALTS: u8 = 16;
 
-/// Maximum number of cached hashes. Generated plans use a few dozen passwords.
+/// Maximum number of cached bcrypt hashes. The simulator's generated workloads use only a few dozen passwords.
 const CACHE_ENTRIES_MAX: usize = 10_000;
 
 /// Cache key: password, cost and salt.

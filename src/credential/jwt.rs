@@ -1,5 +1,5 @@
 //! JSON Web Tokens (JWTs) in the format of etcd's `server/auth/jwt.go`: user name, auth revision and expiry time. The
-//! server stores nothing about issued JWTs. `state` decides whether a JWT is still valid for its user.
+//! server stores nothing about issued JWTs. The `state` module decides whether a JWT is still valid for its user.
 
 pub use super::jwt_keys::JwtError;
 
@@ -11,7 +11,7 @@ use serde_json::{Map, Value, json};
 use std::fmt;
 use std::time::Duration;
 
-/// A member's JWT keys, signing method and token lifetime. The `Debug` output contains no key.
+/// Signs and verifies JWTs with a member's keys, signing method and token lifetime. The `Debug` output contains no key.
 pub struct Jwt {
     method: SigningMethod,
     ttl: Duration,

@@ -20,10 +20,12 @@ pub enum JwtError {
         "sign-method: '{0}' is not one of HS256, HS384, HS512, RS256, RS384, RS512, PS256, PS384, PS512, ES256, ES384, ES512, EdDSA"
     )]
     Method(String),
-    /// The named key option is required but missing: either no key was given, or an `HS` method has no secret.
+    /// A required key is missing: either no key was given at all, or an `HS` method has no secret. The field is the
+    /// name of the missing option.
     #[error("{0}: a key is needed")]
     MissingKey(&'static str),
-    /// The named key is invalid, for the given reason. The message never contains key material.
+    /// A key is invalid. The fields are the name of the key's option and the reason. The message never contains key
+    /// material.
     #[error("{0}: {1}")]
     Key(&'static str, String),
     /// The public key does not match the private key.

@@ -1,11 +1,12 @@
-//! The login procedure. The password is compared outside the raft log, so apply must confirm that the comparison is
-//! still valid.
+//! The login procedure. The password is verified outside the raft log, so the state machine must confirm that the
+//! result is still valid. It does so with the user's credential epoch, an auth revision that changes whenever the
+//! user's credentials are invalidated, for example by a password change.
 //!
-//! 1. Wait for a read barrier, so that the stored hash is at least as new as the request.
-//! 2. Read the user's epoch together with the hash, then run the slow comparison.
-//! 3. Propose `Authenticate` with that epoch. Apply issues a token only if the epoch is unchanged. Otherwise it changes
-//!    nothing and returns `AuthenticateAgain`, and the login starts over.
-//! 4. Reject a wrong password only if the epoch is still unchanged after a second barrier.
+//! 1. Wait for a ReadIndex, so that the stored hash is at least as new as the request.
+//! 2. Read the user's epoch together with the hash, then run the slow password check.
+//! 3. Propose `Authenticate` with that epoch. Applying the entry issues a token only if the epoch is unchanged.
+//!    Otherwise it changes nothing and returns `AuthenticateAgain`, and the login starts over.
+//! 4. Reject a wrong password only if the epoch is still unchanged after a second ReadIndex.
 //!
 //! An unknown user and a wrong password produce the same error and take the same time.
 
@@ -23,8 +24,8 @@ use crate::window::{self, DelayWindow};
 use std::sync::Arc;
 use tokio::time::Instant;
 
-/// Maximum number of password comparisons in one login. A login retries only if the user's password changed during the
-/// previous comparison, so normal use stays far below this limit.
+/// Maximum number of attempts in one login. A login is retried only if the user's password changed while it was being
+/// verified, so normal use stays far below this limit.
 const ROUNDS_MAX: usize = 8;
 
 /// Result of a successful login.
@@ -41,16 +42,16 @@ pub(crate) enum LoginError {
     /// The login was rejected, for example because of a wrong password.
     #[error(transparent)]
     Refused(#[from] ApplyError),
-    /// The read barrier or the proposal failed.
+    /// The ReadIndex or the raft proposal failed.
     #[error(transparent)]
     Node(#[from] NodeError),
-    /// The password could not be compared.
+    /// The password check could not be carried out.
     #[error(transparent)]
     Password(#[from] PasswordError),
     /// This member has only a public key, so it cannot sign a JWT.
     #[error("auth: token signing attempted with verify-only key")]
     VerifyOnly,
-    /// The user's password changed during each of the [`ROUNDS_MAX`] comparisons.
+    /// The login gave up after [`ROUNDS_MAX`] attempts, because the user's password changed during each of them.
     #[error("the password changed during every comparison")]
     Contended,
 }
@@ -69,14 +70,15 @@ pub(crate) struct LoginAttempt<'a> {
     pub(crate) user: &'a UserName,
     /// Password that the client presented.
     pub(crate) password: PlainPassword,
-    /// The client's request id, for the observer.
+    /// The client's request id, which is included in the events reported to the member's observer.
     pub(crate) call: &'a str,
     /// Deadline after which the request fails with a timeout.
     pub(crate) deadline: Instant,
 }
 
 impl LoginAttempt<'_> {
-    /// Runs the login, and retries if the user's epoch changes during an attempt.
+    /// Runs the login. It starts over if the user's credentials change during an attempt, for example through a
+    /// password change.
     ///
     /// # Errors
     /// Returns a [`LoginError`] if the login is rejected or cannot be completed.
@@ -89,7 +91,8 @@ impl LoginAttempt<'_> {
         Err(LoginError::Contended)
     }
 
-    /// Makes one login attempt. Returns `None` if the user's epoch changed meanwhile and the login must be retried.
+    /// Makes one login attempt. Returns `None` if the user's credentials changed meanwhile, so that the login must be
+    /// retried.
     async fn round(&self) -> Result<Option<Login>, LoginError> {
         let view = self.current_view().await?;
         let record = self.record(&view)?;
@@ -123,8 +126,9 @@ impl LoginAttempt<'_> {
         Ok(None)
     }
 
-    /// Proposes an `Authenticate` entry for a password that matched at `epoch`. Returns `None` if the epoch has changed
-    /// by the time the entry is applied.
+    /// Proposes the `Authenticate` log entry that issues a token. `epoch` is the version of the user's credentials
+    /// against which the password was verified. Returns `None` if that version has changed by the time the entry is
+    /// applied.
     async fn issue(&self, epoch: u64) -> Result<Option<Login>, LoginError> {
         if self.jwt.is_some_and(|jwt| !jwt.can_sign()) {
             return Err(LoginError::VerifyOnly);
@@ -177,7 +181,7 @@ impl LoginAttempt<'_> {
         }
     }
 
-    /// Waits for a read barrier and returns a view that is at least as new as this request.
+    /// Waits for a ReadIndex and returns a state snapshot that includes every write committed before this request.
     async fn current_view(&self) -> Result<Arc<View>, NodeError> {
         if planted(Bug::AuthnChangepwToctouB) {
             return Ok(self.node.view());
@@ -185,8 +189,8 @@ impl LoginAttempt<'_> {
         self.node.barrier(self.deadline).await
     }
 
-    /// Looks up the user's login record in `view`. Returns `None` for an unknown user, and an error if auth is
-    /// disabled.
+    /// Looks up the user's password hash and credential version in the state snapshot `view`. Returns `None` for an
+    /// unknown user, and an error if auth is disabled.
     fn record(&self, view: &View) -> Result<Option<LoginRecord>, LoginError> {
         if !view.state.auth_enabled() && !planted(Bug::DisableKeepsTokensB) {
             return Err(self.reject(view, ApplyError::AuthNotEnabled));
@@ -194,7 +198,8 @@ impl LoginAttempt<'_> {
         Ok(view.state.login_record(self.user))
     }
 
-    /// Reports to the observer that the login was rejected based on `view`, and returns the error.
+    /// Reports to the member's observer that the login was rejected at the applied index of `view`, and returns `error`
+    /// as a login error.
     fn reject(&self, view: &View, error: ApplyError) -> LoginError {
         let index = view.state.meta().applied_index;
         self.node.observer().observe(ObservedEvent::Served {

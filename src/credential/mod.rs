@@ -1,5 +1,6 @@
-//! Logins, password hashing and token formats: the parts of authentication that need secrets, time or randomness.
-//! `state` decides what a credential is allowed to do, and `api` finds the credential of each request.
+//! Logins, password hashing and token formats: the parts of authentication that need secrets, time or randomness. The
+//! `state` module decides what a credential is allowed to do, and the `api` module extracts the credential from each
+//! request.
 
 #[cfg(simulated)]
 mod bcrypt_cache;

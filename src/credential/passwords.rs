@@ -1,4 +1,4 @@
-//! Password hashing and comparison with bcrypt. bcrypt is deliberately slow, so it runs on the platform's worker
+//! Password hashing and verification with bcrypt. bcrypt is deliberately slow, so it runs on the platform's worker
 //! threads. Simulations run the real algorithm at its lowest cost.
 //!
 //! This module never puts a password into an error or a log line.
@@ -14,11 +14,11 @@ use std::fmt;
 use std::sync::Arc;
 use tokio::time::Instant;
 
-/// Maximum password length in bytes, since bcrypt ignores everything after the first 72. Setting a longer password
-/// fails, as in etcd, and presenting one never matches.
+/// Maximum password length in bytes, because bcrypt ignores everything after the first 72. Setting a longer password
+/// fails, as in etcd, and a login with a longer password never succeeds.
 const PASSWORD_BYTES_MAX: usize = 72;
 
-/// Lowest cost that bcrypt allows. A hash takes about a millisecond, with the real algorithm and a real salt.
+/// Lowest cost that bcrypt allows. At this cost, computing a real salted hash takes about a millisecond.
 const LOWEST_COST: u32 = 4;
 
 /// A plaintext password from a client. The `Debug` output is redacted.
@@ -52,7 +52,7 @@ impl fmt::Debug for PlainPassword {
     }
 }
 
-/// Reason why hashing or comparing a password failed.
+/// Reason why hashing or verifying a password failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum PasswordError {
     /// The password is longer than bcrypt's limit of 72 bytes.
@@ -76,18 +76,18 @@ impl PasswordError {
     }
 }
 
-/// Hashes and compares passwords on a member's worker threads. Clones share the workers.
+/// Hashes and verifies passwords on a member's worker threads. Clones share the workers.
 #[derive(Clone)]
 pub(crate) struct PasswordHasher {
     shared: Arc<HasherInner>,
 }
 
 struct HasherInner {
-    /// bcrypt cost of new hashes and of the decoy hash.
+    /// bcrypt cost of new hashes, and of the dummy hash that is checked for users without a usable hash.
     cost: u32,
     workers: Workers,
-    /// Hash to compare against when the user has no usable hash. It is well-formed, has the configured cost, and
-    /// matches no known password.
+    /// Dummy hash that a password is checked against when the user has no usable hash, so that the check takes the
+    /// usual time. It is well-formed, has the configured cost, and matches no known password.
     decoy: String,
 }
 
@@ -130,12 +130,12 @@ impl PasswordHasher {
         Ok(PasswordHash(Bytes::from(hash.into_bytes())))
     }
 
-    /// Returns whether `password` matches `hash`. Without a usable hash, it compares against a decoy and returns
+    /// Returns whether `password` matches `hash`. If `hash` is missing or invalid, it checks a dummy hash and returns
     /// `false`, so that timing does not reveal whether a user exists or has a password.
     ///
     /// # Errors
     /// Returns [`PasswordError::TooManyRequests`] if too many requests are waiting, and [`PasswordError::Timeout`] if
-    /// the comparison is not done by `deadline`.
+    /// the check is not done by `deadline`.
     pub(crate) async fn matches(
         &self,
         password: PlainPassword,
@@ -167,7 +167,8 @@ impl From<WorkError> for PasswordError {
     }
 }
 
-/// Returns a stored hash as text if it is a valid bcrypt hash. An administrator can store arbitrary bytes as a hash.
+/// Returns a stored password hash as text if it is a valid bcrypt hash. The check is needed because an administrator
+/// can store arbitrary bytes as a hash.
 fn valid_bcrypt_hash(hash: &PasswordHash) -> Option<String> {
     let text = std::str::from_utf8(&hash.0).ok()?;
     let parts: bcrypt::HashParts = text.parse().ok()?;

@@ -10,14 +10,15 @@ use x509_cert::der::Decode as _;
 use x509_cert::der::asn1::{SequenceOf, UintRef};
 use x509_cert::spki::SubjectPublicKeyInfoRef;
 
-/// Object identifiers of the supported key types (RFC 8017, 5480, 8410) and curves.
+/// Object identifier (OID) of RSA keys. The OIDs of the supported key types and curves are from RFC 8017, 5480 and
+/// 8410.
 const RSA: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.2.840.113549.1.1.1");
 pub(super) const ELLIPTIC: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.2.840.10045.2.1");
 const ED25519: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.3.101.112");
 pub(super) const P256: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.2.840.10045.3.1.7");
 pub(super) const P384: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.3.132.0.34");
 
-/// RSA key sizes that ring accepts, in bits.
+/// RSA key sizes that the `ring` crate accepts, in bits.
 const RSA_BITS: RangeInclusive<usize> = 2048..=8192;
 
 /// Checks that a `PUBLIC KEY` or `RSA PUBLIC KEY` block can verify signatures of `method`.

@@ -13,7 +13,8 @@ const PREFIX_LETTERS: usize = 16;
 /// The 52 letters that a token prefix may contain.
 const ALPHABET: &[u8; 52] = b"abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ";
 
-/// Largest multiple of 52 that fits in a byte. Random bytes at or above it are discarded to avoid modulo bias.
+/// Largest multiple of 52, the size of the token alphabet, that fits in a byte. Random bytes at or above it are
+/// discarded to avoid modulo bias.
 const UNBIASED_LIMIT: u8 = 208;
 
 /// The secret random part of a simple token. The `Debug` output is redacted.
@@ -34,7 +35,8 @@ impl TokenPrefix {
         TokenPrefix(letters)
     }
 
-    /// Returns the SHA-256 hash of the prefix, which the log and the store hold in its place.
+    /// Returns the SHA-256 hash of this secret token prefix. The raft log and the store hold only this hash, never the
+    /// prefix.
     pub(crate) fn hash(&self) -> [u8; 32] {
         hash(&self.0)
     }
@@ -51,8 +53,8 @@ impl fmt::Debug for TokenPrefix {
     }
 }
 
-/// Parses a simple token into its lookup key. Returns `None` unless the text has exactly one dot, followed by a decimal
-/// index (as in etcd's `server/auth/simple_token.go`).
+/// Parses a simple token into the id under which the server looks it up. Returns `None` unless the text has exactly one
+/// dot, followed by a decimal log index (as in etcd's `server/auth/simple_token.go`).
 pub(crate) fn parse(text: &str) -> Option<TokenKey> {
     let (prefix, index) = text.split_once('.')?;
     // `str::parse` alone would accept a sign. This check also rejects a second dot.

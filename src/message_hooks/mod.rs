@@ -1,6 +1,6 @@
 //! Simulation hooks for individual raft messages. Raft must tolerate lost, delayed, duplicated and reordered messages,
-//! but a TCP connection hides these faults, so the simulator injects them per message. A real build sends every
-//! message.
+//! but a TCP connection hides these faults, so the simulator injects them per message. Outside simulations, every
+//! message is sent normally.
 //!
 //! The simulator can also observe each message and its arrival. The message's id is passed out of band, so its bytes
 //! are unchanged.
@@ -29,7 +29,8 @@ pub enum MessageFate {
     Twice(Duration),
 }
 
-/// Returns the fate of the next message from one member to another. A real build always sends it.
+/// Decides whether the next raft message from one member to another is sent, dropped, delayed or duplicated. Outside
+/// simulations, it is always sent.
 #[cfg(not(simulated))]
 #[inline(always)]
 pub(crate) const fn fate(_from: u64, _to: u64) -> MessageFate {
@@ -46,16 +47,16 @@ mod simulated {
     use super::MessageFate;
     use std::cell::RefCell;
 
-    /// Callback that chooses the fate of a message, given the ids of its sender and receiver. It is called once per
-    /// message, on the simulation's thread.
+    /// Callback that decides whether a raft message is sent, dropped, delayed or duplicated, given the ids of its
+    /// sender and receiver. It is called once per message, on the simulation's thread.
     pub type MessageFateFn = Box<dyn FnMut(u64, u64) -> MessageFate>;
 
     thread_local! {
         static FATES: RefCell<Option<MessageFateFn>> = const { RefCell::new(None) };
     }
 
-    /// Sets the callback that chooses message fates for the simulation on this thread. With `None`, every message is
-    /// sent.
+    /// Sets the callback that decides, for the simulation on this thread, whether each raft message is sent, dropped,
+    /// delayed or duplicated. With `None`, every message is sent.
     pub fn decide(fates: Option<MessageFateFn>) {
         FATES.set(fates);
     }

@@ -1,15 +1,15 @@
 //! Reports raft messages and their arrival to the simulator.
 //!
 //! Sender and receiver run on the same thread, so a message's id reaches the receiver through a thread-local table. The
-//! bytes on the network are therefore the same with and without an observer. A real build has no observer, and these
-//! hooks cost nothing.
+//! bytes on the network are therefore the same with and without an observer. Outside simulations there is no observer,
+//! and these hooks cost nothing.
 
 use super::MessageFate;
 #[cfg(simulated)]
 use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};
 
-/// Summary of a raft message for observers, without the contents of its entries.
+/// Summary of a raft message for the simulator's message trace, without the contents of its log entries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct MessageInfo {
     /// Raft id of the sender.
@@ -21,8 +21,9 @@ pub struct MessageInfo {
     pub kind: &'static str,
     /// The sender's term.
     pub term: u64,
-    /// Log index that the message refers to: the index before the first entry of an append, the last index that a
-    /// response acknowledges, a candidate's last index, or the index of a snapshot.
+    /// Log index that the message refers to. In an append, it is the index before the first entry. In a response, it is
+    /// the last acknowledged index. In a vote request, it is the candidate's last index, and in a snapshot message, the
+    /// snapshot's index.
     pub index: u64,
     /// Number of entries in the message.
     pub entries: u64,
@@ -30,7 +31,7 @@ pub struct MessageInfo {
     pub commit: u64,
 }
 
-/// Identifies a raft message that is sent as a separate RPC instead of on a peer stream.
+/// Identifies a raft message that is sent as a separate RPC instead of on the long-lived stream to a peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum PeerRpcId {
     /// A batch of proposals forwarded to the leader, identified by the request id of its first entry.
@@ -50,7 +51,7 @@ pub trait MessageObserver {
     fn arrived(&mut self, number: u64);
 }
 
-/// The installed observer and the ids of the messages in flight.
+/// The simulation's current observer of raft messages, and the ids of the messages that are in flight.
 #[cfg_attr(
     not(simulated),
     allow(dead_code, reason = "a real build has no message observer")
@@ -59,7 +60,7 @@ struct MessageTracker {
     observer: Box<dyn MessageObserver>,
     /// Ids of the messages in flight on each stream, in arrival order.
     streams: Vec<VecDeque<u64>>,
-    /// Index of the latest stream for each sender, receiver and connection.
+    /// Position in `streams` of the latest stream for each combination of sender id, receiver id and connection number.
     latest_streams: BTreeMap<(u64, u64, u8), usize>,
     /// Message ids of the RPCs in flight, by receiver and RPC.
     rpcs: BTreeMap<(u64, PeerRpcId), u64>,
@@ -92,11 +93,12 @@ fn with_tracker<T>(_look: impl FnOnce(&mut MessageTracker) -> T) -> Option<T> {
     None
 }
 
-/// Id that the observer assigned to a message; `None` if there is no observer.
+/// Id that the simulator's observer assigned to a raft message; `None` if there is no observer.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ObservedMessageId(Option<u64>);
 
-/// Reports an outgoing message and its `fate` to the observer, and returns the message's id.
+/// Reports an outgoing raft message to the simulator's observer, along with whether it is sent, dropped, delayed or
+/// duplicated (`fate`). Returns the message's id.
 pub(crate) fn sent(fate: MessageFate, info: impl FnOnce() -> MessageInfo) -> ObservedMessageId {
     ObservedMessageId(with_tracker(|tracker| tracker.observer.sent(info(), fate)))
 }
@@ -111,7 +113,7 @@ impl ObservedMessageId {
 }
 
 impl PeerRpcId {
-    /// Reports that member `to` has received the whole RPC.
+    /// Reports to the simulator's observer that member `to` has received this RPC completely.
     pub(crate) fn arrived(self, to: u64) {
         with_tracker(|tracker| {
             if let Some(number) = tracker.rpcs.remove(&(to, self)) {
@@ -121,12 +123,13 @@ impl PeerRpcId {
     }
 }
 
-/// Tracks the ids of the messages on one peer stream, which delivers them in order and without gaps.
+/// Tracks, for the simulator, the ids of the raft messages on one stream to a peer. The stream delivers them in order
+/// and without gaps.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct ObservedStream(Option<usize>);
 
 impl ObservedStream {
-    /// Registers a new stream and returns the sender's end.
+    /// Registers a new raft message stream between two members, and returns the tracking handle for the sender.
     pub(crate) fn open(from: u64, to: u64, connection: u8) -> ObservedStream {
         ObservedStream(with_tracker(|tracker| {
             tracker.streams.push(VecDeque::new());
@@ -138,8 +141,9 @@ impl ObservedStream {
         }))
     }
 
-    /// Returns the receiver's end of the latest stream. A sender opens its streams one at a time and uses a stream only
-    /// after the receiver has responded on it.
+    /// Returns the receiver's tracking handle for the latest stream from `from` to `to`. The latest stream is the right
+    /// one, because a sender opens its streams one at a time and uses a stream only after the receiver has responded on
+    /// it.
     pub(crate) fn newest(from: u64, to: u64, connection: u8) -> ObservedStream {
         ObservedStream(
             with_tracker(|tracker| tracker.latest_streams.get(&(from, to, connection)).copied())
@@ -154,8 +158,8 @@ impl ObservedStream {
         }
     }
 
-    /// Removes the next `messages` ids from the stream. If the member accepted them (`arrived`), reports them to the
-    /// observer.
+    /// Removes the ids of the next `messages` raft messages from the stream. If the receiving member accepted the
+    /// messages (`arrived`), their arrival is reported to the simulator's observer.
     pub(crate) fn take(self, messages: usize, arrived: bool) {
         let Some(stream) = self.0 else { return };
         with_tracker(|tracker| {

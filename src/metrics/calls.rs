@@ -207,7 +207,8 @@ impl RpcMetrics {
     }
 }
 
-/// Guard for a gRPC call in progress. If it is dropped before the call ends, the call counts as cancelled or timed out.
+/// Guard that records the end of a gRPC call in the metrics. If it is dropped before the call ends, the call is
+/// recorded as cancelled or timed out.
 pub(crate) struct RpcGuard {
     calls: Arc<RpcMetrics>,
     method: RpcMethod,

@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 pub(crate) struct HealthChecks {
     /// Results for `/health`.
     pub(crate) all: CheckResults,
-    /// Results of the individual checks of `/livez` and `/readyz`.
+    /// Results of the individual checks, indexed by endpoint (`/livez` or `/readyz`) and then by check.
     pub(crate) probes: [[CheckResults; 4]; 2],
 }
 

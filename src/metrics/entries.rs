@@ -1,5 +1,5 @@
-//! Counters of key and lease operations. Log entries are counted on every member that applies them, and reads on the
-//! member that serves them.
+//! Counters of key and lease operations. Writes are counted on every member that applies them, and reads on the member
+//! that serves them.
 
 use super::Counter;
 use super::v2::V2Counts;
@@ -17,13 +17,14 @@ pub(crate) struct OperationMetrics {
     pub(crate) leases_revoked: Counter,
     /// Lease renewals that this member proposed.
     pub(crate) leases_renewed: Counter,
-    /// Leases that this member expired as leader.
+    /// Number of expired leases that this member revoked while it was the leader.
     pub(crate) leases_expired: Counter,
     pub(crate) v2: V2Counts,
 }
 
 impl OperationMetrics {
-    /// Counts an applied entry. `is_own` returns whether this member proposed it.
+    /// Updates the operation counters for an applied log entry. `is_own` returns whether this member proposed the
+    /// entry.
     pub(crate) fn applied(&self, op: &Op, applied: &AppliedEntry, is_own: impl FnOnce() -> bool) {
         if let Op::V2(command) = op {
             return self.v2.applied(&command.op, applied);
@@ -48,7 +49,8 @@ impl OperationMetrics {
         }
     }
 
-    /// Counts the operations of a transaction that ran in a log entry or, if read-only, on a view.
+    /// Adds the operations of an executed transaction to the counters. The transaction either was applied from the raft
+    /// log, or was read-only and served locally.
     pub(crate) fn transaction(&self, txn: &TxnResponse) {
         let mut operations = TxnOpCounts::default();
         operations.count(txn);

@@ -3,7 +3,7 @@
 use super::Counter;
 use std::time::Duration;
 
-/// Bucket bounds for write-ahead log (WAL) syncs and store commits: 1 ms to 8 s.
+/// Histogram bucket bounds for write-ahead log (WAL) syncs and store commits: 1 ms to 8 s.
 pub(super) const DISK: [Duration; 14] = doubling(1_000_000);
 
 /// Bucket bounds for round trips to a peer: 0.1 ms to 3 s.
@@ -41,7 +41,7 @@ const fn doubling<const N: usize>(first_nanos: u64) -> [Duration; N] {
 pub(crate) struct Histogram {
     /// Inclusive upper bounds of the buckets, in ascending order.
     bounds: &'static [Duration],
-    /// One count per bound, plus one for samples above the last bound.
+    /// Number of samples in each bucket: one count per bound, plus one for samples above the last bound.
     counts: Box<[Counter]>,
     sum_nanos: Counter,
 }
@@ -64,7 +64,7 @@ impl Histogram {
         self.sum_nanos.add(nanos);
     }
 
-    /// Returns each bound with the number of samples that do not exceed it.
+    /// Returns each bucket's upper bound with the number of samples that do not exceed it.
     pub(super) fn cumulative(&self) -> impl Iterator<Item = (Duration, u64)> {
         let counts = self.bounds.iter().zip(&self.counts);
         counts.scan(0, |sum, (bound, count)| {

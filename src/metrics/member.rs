@@ -84,8 +84,8 @@ impl ProposalMetrics {
     }
 }
 
-/// Guard for a pending proposal. If it is dropped without an answer, the caller has given up and the proposal counts as
-/// failed.
+/// Guard that keeps a proposal in the pending-proposals metric. If it is dropped before the proposal has a result, the
+/// caller has given up, and the failed-proposals metric is incremented.
 pub(crate) struct PendingProposalGuard<'m> {
     proposals: &'m ProposalMetrics,
     is_answered: bool,

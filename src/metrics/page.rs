@@ -20,7 +20,7 @@ pub(crate) fn labels<const N: usize>(pairs: [(&str, &str); N]) -> Labels {
     pairs.collect()
 }
 
-/// The metrics returned for one scrape.
+/// The Prometheus metrics that are returned for one request to `/metrics`.
 #[derive(Default)]
 pub(crate) struct MetricsPage(Vec<MetricFamily>);
 
@@ -134,7 +134,7 @@ fn encode_histogram(histogram: &Histogram) -> proto::Histogram {
     encoded
 }
 
-/// Converts `time` to seconds with a single division, which gives the nearest float: 3.2768 instead of
+/// Converts `time` to seconds. A single division is used because it gives the nearest float, such as 3.2768 instead of
 /// 3.2767999999999997.
 fn seconds(time: Duration) -> f64 {
     time.as_nanos() as f64 / 1e9

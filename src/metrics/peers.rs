@@ -20,9 +20,9 @@ pub(crate) struct PeerMetrics {
     pub(crate) round_trips: Histogram,
     /// Statistics of the heartbeat round-trip times, for the v2 API.
     pub(crate) latency: LatencyStats,
-    /// Number of append messages sent to the peer, including empty probes.
+    /// Number of raft append messages sent to the peer, including those without entries.
     pub(crate) appends_sent: Counter,
-    /// Number of append messages received from the peer, including empty probes.
+    /// Number of raft append messages received from the peer, including those without entries.
     pub(crate) appends_received: Counter,
     is_connected: AtomicBool,
 }
@@ -52,7 +52,8 @@ impl PeerMetrics {
     }
 }
 
-/// Metrics of every peer that this member has a link to, by id. Callers look a peer up once and keep the `Arc`.
+/// Metrics of every peer that this member sends raft messages to, by member id. Callers look a peer up once and keep
+/// the `Arc`.
 #[derive(Debug, Default)]
 pub(crate) struct PeerMetricsRegistry(Mutex<BTreeMap<u64, Arc<PeerMetrics>>>);
 
@@ -64,7 +65,8 @@ impl PeerMetricsRegistry {
         Arc::clone(peer.or_insert_with(|| Arc::new(PeerMetrics::new())))
     }
 
-    /// Returns the metrics of peer `id` if it is registered. Unknown senders must not create new series.
+    /// Returns the metrics of peer `id` if it is registered. It never registers the peer, so that unknown senders
+    /// cannot create new metric series.
     pub(crate) fn get(&self, id: u64) -> Option<Arc<PeerMetrics>> {
         self.peers().get(&id).cloned()
     }

@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 #[derive(Debug, Default)]
 pub(crate) struct V2Counts {
     pub(crate) reads: OutcomeCounts,
-    /// Outcomes of writes, in the order of `CHANGES`.
+    /// Success and failure counts for each kind of write, in the order of `CHANGES`.
     changes: [OutcomeCounts; 6],
     expired: Counter,
     watches: AtomicU64,
@@ -31,7 +31,7 @@ impl OutcomeCounts {
     }
 }
 
-/// Kinds of v2 writes, each with the name prefix of its counters in etcd.
+/// Kinds of v2 writes, each with the prefix that etcd uses in the names of its counters.
 const CHANGES: [(Action, &str); 6] = [
     (Action::Set, "sets"),
     (Action::Delete, "delete"),
@@ -42,7 +42,7 @@ const CHANGES: [(Action, &str); 6] = [
 ];
 
 impl V2Counts {
-    /// Counts an applied v2 entry.
+    /// Updates the v2 operation counters for an applied log entry.
     pub(super) fn applied(&self, op: &Op, applied: &AppliedEntry) {
         match (op, &applied.result) {
             (Op::Write(write), Ok(Response::V2(result))) => self.changed(write.action(), result),
@@ -68,7 +68,7 @@ impl V2Counts {
         self.watches.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// Stops counting a watch that has ended.
+    /// Decrements the number of open v2 watches.
     pub(crate) fn watch_ended(&self) {
         self.watches.fetch_sub(1, Ordering::Relaxed);
     }

@@ -21,20 +21,22 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;
 
-/// Apply time above which a batch counts as slow. This is the default of etcd's `--warning-apply-duration`, which
-/// applies to a single entry.
+/// Time above which applying a batch of log entries is recorded as slow. The value is the default of etcd's
+/// `--warning-apply-duration`, although etcd measures single entries.
 const SLOW_APPLY: Duration = Duration::from_millis(100);
 
-/// Number of log entries removed after a batch, in addition to two per entry of the batch. Removing thousands at once
-/// would delay the next request.
+/// Base limit on the number of old log entries that are truncated after a batch is applied. The limit grows by two for
+/// each entry in the batch. Removing thousands at once would delay the next request.
 const TRUNCATION_STEP: u64 = 250;
 
-/// Results of applying a batch or installing a snapshot. They take effect when the event loop publishes the new view.
+/// Results of applying a batch of log entries or installing a raft snapshot. They take effect when the event loop
+/// publishes the new state to readers.
 #[derive(Default)]
 pub(super) struct ApplyResults {
     /// Whether an entry was applied or a snapshot was installed.
     pub(super) applied: bool,
-    /// Whether every applied entry was rejected. Only a planted bug reads this field.
+    /// Whether the state machine rejected every applied entry. Only a bug that is deliberately planted for the
+    /// simulator reads this field.
     planted_all_rejected: bool,
     /// Whether the first entry of a new term was applied.
     pub(super) term_began: bool,
@@ -46,7 +48,8 @@ pub(super) struct ApplyResults {
     pub(super) leases: Vec<(i64, Option<LeaseRecord>)>,
     /// Accepted membership changes that must be passed to raft.
     pub(super) conf_changes: Vec<ConfChangeV2>,
-    /// Whether a change to the voters or learners was applied, accepted or not.
+    /// Whether a log entry that changes the voters or learners was applied, even if the state machine rejected the
+    /// change.
     pub(super) members_decided: bool,
     /// Whether any member record has changed.
     pub(super) members_changed: bool,
@@ -55,8 +58,8 @@ pub(super) struct ApplyResults {
 }
 
 impl ApplyResults {
-    /// Returns results that publish the unchanged state in a new view, which releases the data pinned by the previous
-    /// view.
+    /// Returns results that make the event loop publish a fresh read view although the state is unchanged. This
+    /// releases the old data that the previous read view kept alive.
     pub(super) fn republish() -> ApplyResults {
         ApplyResults {
             applied: true,
@@ -79,7 +82,7 @@ pub(super) struct Applier {
 }
 
 impl Applier {
-    /// Durably replaces the state and the log with the staged snapshot.
+    /// Durably replaces the state and the log with a raft snapshot that has been received completely.
     ///
     /// # Errors
     /// Every error is fatal. The state may be ahead of the store, so the member must stop.
@@ -113,8 +116,8 @@ impl Applier {
         })
     }
 
-    /// Applies committed entries. Their effects are stored with the next transaction; after a crash before that, the
-    /// entries are applied again.
+    /// Applies committed log entries. Their effects are buffered and written with the next store transaction. If the
+    /// member crashes before that, it applies the entries again.
     ///
     /// # Errors
     /// Every error is fatal. The state may be ahead of the store, so the member must stop.
@@ -187,8 +190,8 @@ impl Applier {
         Ok(())
     }
 
-    /// Truncates the log up to the applied entry `index` and syncs the store, which reuses the freed space only after a
-    /// sync.
+    /// Truncates the raft log up to the applied entry `index`, then syncs the store. The sync is needed because the
+    /// store reuses freed space only after one.
     ///
     /// # Errors
     /// Every error is fatal: the member must stop.
@@ -236,9 +239,9 @@ impl Applier {
         Ok(())
     }
 
-    /// Writes entries and hard state to the write-ahead log (WAL). Uses a store transaction if the entries cannot be
-    /// buffered or replace existing ones. Returns the commit number to wait for, and whether the journal alone was
-    /// enough.
+    /// Writes log entries and the hard state to the write-ahead log (WAL). Falls back to a store transaction if the
+    /// entries cannot be buffered or if they overwrite existing entries. Returns the commit sequence number to wait
+    /// for, and whether the fallback was avoided.
     fn store(
         &self,
         entries: &[Entry],
@@ -264,8 +267,8 @@ impl Applier {
         Ok((number, false))
     }
 
-    /// Removes obsolete versions from the store, and syncs it if `sync` is set. A crash before the next sync brings the
-    /// versions back.
+    /// Removes compacted key versions from the store, and syncs the store if `sync` is set. A crash before the next
+    /// sync undoes the removal.
     ///
     /// # Errors
     /// Every error is fatal: the member must stop.
@@ -304,8 +307,9 @@ impl Applier {
         self.await_disk(number).await
     }
 
-    /// Defragments the store by copying it to a new file. Returns whether that succeeded; on failure the old store
-    /// stays in use. Nothing may have been written since [`Applier::sync_store`], so that both stores hold all data.
+    /// Defragments the store by copying it to a new file. Returns whether that succeeded; on failure, the old file
+    /// stays in use. The caller must call [`Applier::sync_store`] first and write nothing in between, so that both
+    /// files hold all data.
     ///
     /// # Errors
     /// Every error is fatal: the member must stop.
@@ -351,7 +355,7 @@ impl Applier {
         self.clock.mono().saturating_sub(started)
     }
 
-    /// Waits until the synced transaction `number` is durable.
+    /// Waits until the store transaction with the commit sequence number `number` is durable on disk.
     async fn await_disk(&self, number: u64) -> Result<(), MemberError> {
         if planted(Bug::CommitSkipsSync) {
             return Ok(());
@@ -479,7 +483,7 @@ fn leases_in(writes: &[Write]) -> impl Iterator<Item = (i64, Option<LeaseRecord>
     })
 }
 
-/// Planted bug: treats a lease expiry that another member proposed as an anonymous request.
+/// Deliberately planted bug: if another member proposed a lease expiry, changes its caller to the anonymous user.
 fn planted_anonymise_foreign_lease_expiry(
     command: Option<&mut Command>,
     proposals: &ProposalTracker,
@@ -492,8 +496,8 @@ fn planted_anonymise_foreign_lease_expiry(
     }
 }
 
-/// Whether `entry` is an auth change. Used only by the planted bug that does not store the applied index for such
-/// entries.
+/// Whether the log entry changes auth state. It is used only by a deliberately planted bug, which fails to store the
+/// applied index after such entries.
 fn planted_is_auth_change(entry: &Entry) -> bool {
     entry::decode(&entry.data).is_ok_and(|command| {
         !matches!(

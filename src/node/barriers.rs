@@ -2,32 +2,35 @@
 //! round joins the next one, because a round is valid only for reads that began before it.
 //!
 //! Raft silently drops a ReadIndex request until the leader has committed an entry in its own term, and messages can be
-//! lost. An outstanding round is therefore retried until it is answered, each time with a new context. The leader also
-//! prefixes each request from a follower with a new context of its own. Raft identifies requests by context alone. If a
-//! retried or duplicated request were registered twice under one context, late responses to the first heartbeats could
-//! confirm a leader that has since been deposed.
+//! lost. An outstanding round is therefore retried until it is answered.
+//!
+//! Raft identifies a ReadIndex request only by its context, an opaque byte string. If a retried or duplicated request
+//! were registered twice under one context, late responses to the first heartbeats could confirm a leader that has
+//! since been deposed. Each retry therefore has a new context, and the leader prefixes each request from a follower
+//! with a new context of its own.
 
 use tokio::sync::oneshot;
 
-/// Number of ticks after which an unanswered round is retried.
+/// Number of raft ticks after which an unanswered ReadIndex request is retried.
 const RETRY_TICKS: u32 = 3;
 
-/// Length of a ReadIndex context: the requester's id and the request number.
+/// Length in bytes of a ReadIndex context, which consists of the requester's id and the request number.
 const CONTEXT_BYTES: usize = 24;
 
 /// Batches the linearizable reads of one member into ReadIndex rounds.
 pub(super) struct ReadBarriers {
-    /// Member id and boot nonce. The nonce ensures that a response to a request from before a restart is ignored.
+    /// The member id followed by a random number chosen at startup. The random part ensures that a response to a
+    /// request from before a restart is ignored.
     requester_id: [u8; 16],
-    /// Number of contexts created so far.
+    /// Number of ReadIndex request contexts created so far.
     contexts: u64,
     joining: Vec<oneshot::Sender<u64>>,
     outstanding: Option<ReadIndexRound>,
 }
 
 struct ReadIndexRound {
-    /// Number of the round's first request. A response to any of its requests completes the round, because all of them
-    /// were sent after its callers arrived.
+    /// Sequence number of the first ReadIndex request for this batch of reads. A response to that request or to any
+    /// retry completes the batch, because all of them were sent after the reads arrived.
     first: u64,
     callers: Vec<oneshot::Sender<u64>>,
     ticks: u32,
@@ -46,13 +49,13 @@ impl ReadBarriers {
         }
     }
 
-    /// Adds `caller` to the next round. The caller receives the commit index as of some time after this call.
+    /// Adds `caller` to the next ReadIndex round. The caller receives the commit index as of some time after this call.
     pub(super) fn join(&mut self, caller: oneshot::Sender<u64>) {
         self.joining.push(caller);
     }
 
-    /// Starts a round if callers are waiting and no round is outstanding. Returns the context to pass to raft
-    /// immediately.
+    /// Starts a ReadIndex round if reads are waiting and no round is outstanding. Returns the request context, which
+    /// must be passed to raft immediately.
     pub(super) fn begin(&mut self) -> Option<Vec<u8>> {
         if self.outstanding.is_some() {
             return None;
@@ -71,16 +74,16 @@ impl ReadBarriers {
         Some(context)
     }
 
-    /// Returns the context under which the leader registers a follower's request. The follower's own context is kept as
-    /// the suffix.
+    /// Returns a unique context under which the leader registers a follower's ReadIndex request. It consists of a new
+    /// prefix followed by the follower's own context, `request`.
     pub(super) fn stamp(&mut self, request: &[u8]) -> Vec<u8> {
         let mut context = self.context();
         context.extend_from_slice(request);
         context
     }
 
-    /// Completes the outstanding round with `index` if `context` belongs to it, with or without a leader's prefix. A
-    /// late response to an earlier round is ignored.
+    /// Handles a ReadIndex response. If `context` belongs to the outstanding round, with or without a prefix added by
+    /// the leader, sends `index` to the round's callers. A late response to an earlier round is ignored.
     pub(super) fn answered(&mut self, context: &[u8], index: u64) {
         let Some(request) = self.own_request_number(context) else {
             return;
@@ -93,7 +96,8 @@ impl ReadBarriers {
         }
     }
 
-    /// Advances by one tick. Returns the context for a retry if the outstanding round has taken too long.
+    /// Advances by one raft tick. If the outstanding ReadIndex round has taken too long, returns a new request context
+    /// with which to retry it.
     pub(super) fn tick(&mut self) -> Option<Vec<u8>> {
         let round = self.outstanding.as_mut()?;
         round.callers.retain(|caller| !caller.is_closed());
@@ -108,14 +112,14 @@ impl ReadBarriers {
         self.retry()
     }
 
-    /// Returns the context for an immediate retry of the outstanding round. Used when the leader has changed or has
-    /// become able to answer.
+    /// Returns a new request context for retrying the outstanding ReadIndex round immediately. It is used when the
+    /// leader has changed or has become able to answer.
     pub(super) fn retry(&mut self) -> Option<Vec<u8>> {
         self.outstanding.as_mut()?.ticks = 0;
         Some(self.context())
     }
 
-    /// Returns a new, unique context.
+    /// Returns a new, unique context for a ReadIndex request.
     fn context(&mut self) -> Vec<u8> {
         self.contexts += 1;
         let mut context = Vec::with_capacity(2 * CONTEXT_BYTES);
@@ -124,7 +128,8 @@ impl ReadBarriers {
         context
     }
 
-    /// Returns the request number at the end of `context`, if this member created that request since its last start.
+    /// Returns the request number at the end of a ReadIndex `context`, if this member created that request since its
+    /// last start.
     fn own_request_number(&self, context: &[u8]) -> Option<u64> {
         let start = context.len().checked_sub(CONTEXT_BYTES)?;
         let number = context[start..].strip_prefix(&self.requester_id)?;

@@ -1,6 +1,6 @@
 //! Converts between membership commands and raft configuration changes. Changes are made one at a time, each as a conf
-//! change entry that carries the command in its context. Apply authorises and validates the change at its log position,
-//! and only accepted changes are passed to raft.
+//! change entry that carries the command in its context field. The state machine authorises and validates the change
+//! when it applies the entry, and only accepted changes are passed to raft.
 
 use crate::pb::gatehousepb as pb;
 use crate::state::{Command, MemberOp, Op};
@@ -8,7 +8,7 @@ use crate::wire::entry::{self, EntryError};
 use protobuf::Message as _;
 use raft::eraftpb::{ConfChangeSingle, ConfChangeType, ConfChangeV2, Entry, EntryType};
 
-/// A temporary condition because of which a proposal is rejected before it is appended to the log.
+/// Temporary reason for rejecting a proposal before it is appended to the raft log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ProposalRejection {
     /// Some members are unreachable, and the membership change could leave the cluster without a quorum.
@@ -17,12 +17,12 @@ pub enum ProposalRejection {
     /// The learner to be promoted has not caught up with the leader.
     #[error("can only promote a learner member which is in sync with leader")]
     LearnerLags,
-    /// The entry needs a newer version than some members have.
+    /// The proposal needs a newer Gatehouse version than some members run.
     #[error("not capable until every member has the newest version")]
     OlderMembers,
 }
 
-/// The leader's result of trying to append a proposal to its log.
+/// Outcome of the leader's attempt to append a proposal to its own log: accepted, dropped or rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum AppendResult {
     /// The entry is in the leader's log.

@@ -1,15 +1,17 @@
-//! State digests after the most recently applied entries, for corruption checks. A digest covers every entry up to its
-//! index and its effects on keys, leases, users, roles, tokens and members. Members with equal digests therefore have
-//! equal states.
+//! Hashes (digests) of the replicated state after each of the most recently applied log entries, for corruption checks.
+//! A digest covers every entry up to its index and the entry's effects on keys, leases, users, roles, tokens and
+//! members. Members with equal digests therefore have equal states.
 
 use crate::state::Meta;
 use std::collections::VecDeque;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-/// Number of digests kept, 8 bytes each. This is more entries than a member applies during one corruption check.
+/// Number of state digests (hashes) that are kept, one per applied log entry and 8 bytes each. This is more entries
+/// than a member applies during one corruption check.
 const DIGESTS_MAX: usize = 1 << 16;
 
-/// The most recent state digests. The event loop writes them and corruption checks read them.
+/// Hashes of the replicated state after each recently applied log entry. The event loop writes them, and corruption
+/// checks read them.
 #[derive(Debug)]
 pub(super) struct Digests(Mutex<RecentDigests>);
 
@@ -21,12 +23,12 @@ struct RecentDigests {
 }
 
 impl Digests {
-    /// Creates a history that holds only the digest of the state with `meta`.
+    /// Creates a history whose only item is the state digest in `meta`, at the applied index in `meta`.
     pub(super) fn new(meta: &Meta) -> Digests {
         Digests(Mutex::new(RecentDigests::new(meta)))
     }
 
-    /// Records the digest after the next applied entry.
+    /// Records the state digest in `meta`. It is called after each applied log entry.
     pub(super) fn applied(&self, meta: &Meta) {
         let mut recent = self.lock();
         recent.last = meta.applied_index;
@@ -36,12 +38,12 @@ impl Digests {
         recent.digests.push_back(meta.digest);
     }
 
-    /// Resets the history after a snapshot has replaced the state.
+    /// Resets the digest history after a raft snapshot has replaced the state.
     pub(super) fn installed(&self, meta: &Meta) {
         *self.lock() = RecentDigests::new(meta);
     }
 
-    /// Returns the digest after the entry at `index`, if it is still kept.
+    /// Returns the state digest as of the log entry at `index`, if it is still kept.
     pub(super) fn at(&self, index: u64) -> Option<u64> {
         let recent = self.lock();
         let back = usize::try_from(recent.last.checked_sub(index)?).ok()?;

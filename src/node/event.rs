@@ -20,7 +20,7 @@ pub(super) enum LoopEvent {
     Unreachable(u64),
     /// A proposal from a local call.
     Propose(Proposal),
-    /// A peer that may not be in the local membership yet has sent its URL.
+    /// A peer has announced its URL. This member may not know yet that the peer belongs to the cluster.
     PeerDiscovered {
         /// The peer's raft id.
         id: u64,
@@ -31,14 +31,14 @@ pub(super) enum LoopEvent {
     Removed,
     /// A peer reports that the cluster has this version, which is too new for this member.
     Outdated(Version),
-    /// A corruption check found that this member's state cannot match that of a quorum.
+    /// A corruption check found that so many voters have a different state that no quorum can agree with this member.
     Diverged {
         /// Applied index at which the states were compared.
         index: u64,
         /// Ids of the members whose state differs from this member's.
         others: Vec<u64>,
     },
-    /// A proposal forwarded to the leader of `term` was definitely not appended.
+    /// A proposal that was forwarded to the leader of `term` was definitely not appended to that leader's log.
     NotAppended {
         /// Request id of the proposal.
         request_id: u64,
@@ -51,9 +51,9 @@ pub(super) enum LoopEvent {
     Forwarded(Vec<ForwardedProposal>),
     /// A local call requests the commit index through a ReadIndex.
     ReadIndex(oneshot::Sender<u64>),
-    /// A snapshot part from another member.
+    /// One chunk of a raft snapshot that another member is sending.
     SnapshotPart {
-        /// The part. Its sender and cluster id have already been validated.
+        /// The snapshot chunk. Its sender and cluster id have already been validated.
         part: pb::SnapshotPart,
         /// Channel for the response to the sender.
         answer: oneshot::Sender<pb::SnapshotProgress>,
@@ -73,10 +73,10 @@ pub(super) enum LoopEvent {
     HandOver(oneshot::Sender<bool>),
     /// Defragments the store. The reply is whether that succeeded.
     Defragment(oneshot::Sender<bool>),
-    /// Truncates the log up to this applied index, because the entries have exceeded their retention time, and lets the
-    /// store reuse the space.
+    /// Truncates the raft log up to this applied index, because the entries are older than their retention time. The
+    /// store can then reuse their space.
     TruncateLog(u64),
-    /// A client waits for a physical compaction.
+    /// A client waits until the key versions that a compaction made obsolete are physically removed from the store.
     AwaitCompaction {
         /// The compacted revision.
         revision: i64,
@@ -85,7 +85,7 @@ pub(super) enum LoopEvent {
     },
     /// A client requests a backup.
     Backup(oneshot::Sender<(State, Snapshot)>),
-    /// Compares the in-memory derived state with the state in the store.
+    /// Compares the in-memory state with the state that a restart would load from the store, as a consistency check.
     #[cfg(simulated)]
     CompareDerived,
 }
@@ -100,6 +100,6 @@ pub(super) struct ForwardedProposal {
     pub(super) is_conf_change: bool,
     /// Minimum cluster version that the entry requires.
     pub(super) required_version: Version,
-    /// Channel for the result of the append.
+    /// Channel that reports whether the proposal was appended to the leader's log.
     pub(super) answer: oneshot::Sender<AppendResult>,
 }

@@ -27,7 +27,7 @@ pub enum MemberError {
     /// A backup cannot be restored.
     #[error(transparent)]
     Restore(#[from] RestoreError),
-    /// Apply could not read a value from the store.
+    /// The state machine could not read a value from the store while applying an entry.
     #[error(transparent)]
     Value(#[from] ValueError),
     /// A committed entry cannot be decoded. Skipping it would make the replicas diverge.
@@ -55,8 +55,8 @@ pub enum MemberError {
         /// Ids of the members whose state differs from this member's.
         others: Vec<u64>,
     },
-    /// The member has no data and bootstraps a cluster with other members. It must first ask them whether it has run
-    /// before.
+    /// The member has no data and is configured to bootstrap a cluster with other members. It must first ask them
+    /// whether it has run before, which would mean that it has lost its data.
     #[error("the member has no data and must first ask its peers whether it has run before")]
     Blank,
     /// The cluster version is newer than this member's version.
@@ -70,13 +70,14 @@ pub enum MemberError {
         /// The cluster version.
         cluster: Version,
     },
-    /// The member has no data and cannot join: its peers did not return its ids, or reported that it has run before.
+    /// The member has no data and cannot join the cluster. Either its peers did not return its cluster id and member
+    /// id, or they reported that it has run before.
     #[error("cannot join the cluster: {reason}")]
     CannotJoin {
         /// Description of the last failure.
         reason: String,
     },
-    /// The leader has recorded an acknowledgement from this member for entries that are missing from its log.
+    /// This member's log is missing entries that, according to the leader, it has already acknowledged.
     #[error(
         "this member acknowledged entries up to index {acknowledged}, but its log ends at {last_index}: the disk \
          has lost synced data"
@@ -99,7 +100,7 @@ pub enum MemberError {
         /// Term of the leader's entry.
         leaders: u64,
     },
-    /// Raft requested the installation of a snapshot that has not been staged. This is a bug.
+    /// Raft asked to install a snapshot whose data has not been received and stored. This is a bug.
     #[error("cannot install the snapshot at index {index}: it has not been staged")]
     NotStaged {
         /// The snapshot's index.

@@ -63,14 +63,14 @@ pub(super) struct SharedNodeState {
     pub(super) version: Version,
     /// Whether the store is being defragmented.
     pub(super) is_defragmenting: WatchedValue<bool>,
-    /// The applied index if this member leads a single-member cluster and has applied an entry of its term; otherwise
-    /// 0.
+    /// Index that linearizable reads can use without a ReadIndex. It is the applied index if this member leads a
+    /// single-member cluster and has applied an entry of its term. Otherwise it is 0.
     pub(super) sole_index: Arc<AtomicU64>,
 }
 
 impl SharedNodeState {
-    /// Creates the shared state from the member's `first` view. `boot_nonce` is a random number that differs for each
-    /// start.
+    /// Creates the shared state. `first` is the member's initial state snapshot, and `boot_nonce` is a random number
+    /// that differs for each start.
     pub(super) fn new(
         config: &Config,
         version: Version,
@@ -97,11 +97,11 @@ impl SharedNodeState {
 /// An error that prevents the node from returning the result of a request.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NodeError {
-    /// No leader was known. A proposal was definitely not proposed.
+    /// No leader was known. If the request was a proposal, it was definitely not submitted to raft.
     #[error("no leader")]
     NoLeader,
-    /// The deadline passed, or this member installed a snapshot that may cover the entry. The outcome of a proposal is
-    /// unknown: it may have been applied, or may still be.
+    /// The deadline passed, or this member installed a raft snapshot that may include the proposed entry. If the
+    /// request was a proposal, its outcome is unknown: it may have been applied, or may be applied later.
     #[error("request timed out")]
     Timeout,
     /// The member did not apply up to the required index before the deadline.
@@ -110,7 +110,8 @@ pub enum NodeError {
     /// The member is stopping; a proposal may still be applied.
     #[error("server stopped")]
     Stopped,
-    /// Too many requests are pending on this member. A proposal was definitely not proposed.
+    /// Too many requests are pending on this member. If the request was a proposal, it was definitely not submitted to
+    /// raft.
     #[error("too many requests")]
     TooManyRequests,
     /// A membership change is unsafe at the moment, or the entry needs a newer cluster version. The entry was
@@ -161,7 +162,7 @@ impl Node {
         &self.inner.config
     }
 
-    /// Returns the observer that receives the member's events.
+    /// Returns the observer, the hook that is notified of the member's events, such as applied entries.
     pub fn observer(&self) -> &dyn Observer {
         self.inner.observer.as_ref()
     }
@@ -176,7 +177,7 @@ impl Node {
         self.inner.common.version
     }
 
-    /// Returns the newest published view.
+    /// Returns a read-only snapshot of this member's latest applied state. It may lag behind the cluster.
     pub fn view(&self) -> Arc<View> {
         self.inner.view.get()
     }
@@ -191,7 +192,8 @@ impl Node {
         &self.inner.common.metrics
     }
 
-    /// Returns a watched flag that is true during defragmentation, when the member does no other work.
+    /// Returns a flag, which callers can wait on, that is true while the store is being defragmented. The member does
+    /// no other work during that time.
     pub fn defragments(&self) -> &WatchedValue<bool> {
         &self.inner.common.is_defragmenting
     }
@@ -201,16 +203,16 @@ impl Node {
         self.inner.common.request_ids.next()
     }
 
-    /// Makes the member compare its in-memory derived state with the state that a restart would derive, and report the
-    /// result to its observer. Only in simulation builds.
+    /// Makes the member compare its in-memory state with the state that a restart would load from the store, and report
+    /// the result to its observer. Available only in simulation builds.
     #[cfg(simulated)]
     pub fn compare_derived(&self) {
         // The comparison is skipped if the member is overloaded or stopping.
         let _ = self.submit(LoopEvent::CompareDerived);
     }
 
-    /// Records that a call presented a valid token. The use is reported through the log, which extends the token's
-    /// lifetime.
+    /// Records that a call presented the valid auth token identified by `key`. The member later reports the use through
+    /// the raft log, which extends the token's lifetime.
     pub fn token_used(&self, key: TokenKey) {
         self.inner.common.token_uses.record(key);
     }
@@ -226,8 +228,8 @@ impl Node {
         self.inner.common.lease_clock.left(id)
     }
 
-    /// Returns a view that contains every write acknowledged before this call. Performs a shared ReadIndex and waits
-    /// until that index is applied.
+    /// Waits for a linearizable read point, and returns a state snapshot that contains every write acknowledged before
+    /// this call. It performs a ReadIndex, shared with concurrent callers, and waits until that index is applied.
     ///
     /// # Errors
     /// Returns the errors of [`Node::read_index`], or [`NodeError::WaitTimeout`] if the index is not applied in time.
@@ -238,9 +240,9 @@ impl Node {
         Ok(view)
     }
 
-    /// Returns an up-to-date view like [`Node::barrier`], but skips the ReadIndex in a single-member cluster, where no
-    /// other member can acknowledge writes. Success therefore does not prove that the event loop is running, so health
-    /// checks must not use this method.
+    /// Returns a state snapshot for a linearizable read. Unlike [`Node::barrier`], it skips the ReadIndex in a
+    /// single-member cluster, where no other member can acknowledge writes. Success therefore does not prove that the
+    /// event loop is running, so health checks must not use this method.
     pub(crate) async fn linearizable_view(
         &self,
         deadline: Instant,
@@ -252,7 +254,8 @@ impl Node {
         self.wait_applied(index, deadline).await
     }
 
-    /// Whether the member may serve from its local state (see [`Startup`]). Once true, it stays true.
+    /// Whether the member has caught up enough since its start to serve requests from its local state (see
+    /// [`Startup`]). Once true, it stays true.
     pub(crate) fn has_caught_up(&self) -> bool {
         let startup = &self.inner.startup;
         if !startup.is_finished() && startup.has_replayed(&self.view(), self.config()) {
@@ -277,8 +280,8 @@ impl Node {
         Ok(())
     }
 
-    /// Performs a shared ReadIndex and returns the cluster's commit index at some point during the call. Does not wait
-    /// until that index is applied.
+    /// Performs a ReadIndex, shared with concurrent callers, and returns the cluster's commit index as of some point
+    /// during the call. Does not wait until that index is applied.
     ///
     /// # Errors
     /// Returns [`NodeError::NoLeader`] or [`NodeError::Timeout`] at the deadline, [`NodeError::TooManyRequests`] on
@@ -297,7 +300,7 @@ impl Node {
         })
     }
 
-    /// Waits until `index` is applied and returns a view at that index or later.
+    /// Waits until the log entry at `index` is applied, and returns a state snapshot at that index or later.
     ///
     /// # Errors
     /// Returns [`NodeError::WaitTimeout`] at the deadline, and [`NodeError::Stopped`] if the member stops.
@@ -317,8 +320,8 @@ impl Node {
         }
     }
 
-    /// Waits for a view that satisfies `predicate`, starting with the current one. Returns `None` if the member stops
-    /// first.
+    /// Waits until the member's state snapshot satisfies `predicate`, and returns that snapshot. The current snapshot
+    /// is tested first. Returns `None` if the member stops before then.
     pub async fn wait_for_view(
         &self,
         mut predicate: impl FnMut(&View) -> bool,
@@ -326,8 +329,8 @@ impl Node {
         self.inner.view.wait_for(|view| predicate(view)).await
     }
 
-    /// Returns the current state and a backup of it, which is prepared on `background`. While the backup is held, the
-    /// store cannot reuse the space of data that changes.
+    /// Returns the current state and a backup of it. The backup is prepared on the `background` thread pool. While the
+    /// backup is held, the store cannot reuse the space of data that is overwritten or deleted.
     ///
     /// # Errors
     /// Returns [`NodeError::Timeout`] at the deadline. Returns [`NodeError::Stopped`] if the member stops, which it
@@ -348,7 +351,7 @@ impl Node {
         Ok((state, backup.map_err(|_| NodeError::Stopped)?))
     }
 
-    /// Raises `alarm` for member `id` through the log.
+    /// Raises `alarm` for member `id` by proposing it to raft.
     ///
     /// # Errors
     /// Returns the errors of [`Node::propose`].
@@ -404,7 +407,7 @@ impl Node {
         self.await_leader(is_other, deadline).await
     }
 
-    /// Waits until the id of the known leader satisfies `is_wanted`.
+    /// Waits until `is_wanted` returns true for the id of the current leader, as this member knows it.
     async fn await_leader(
         &self,
         is_wanted: impl Fn(u64) -> bool,
@@ -435,8 +438,8 @@ impl Node {
         }
     }
 
-    /// Waits until this member has caught up with a quorum, then publishes its name and client URLs unless the cluster
-    /// already has them.
+    /// Announces this member to the cluster. Waits until the member has caught up with a quorum, then proposes its name
+    /// and client URLs, unless the cluster has already recorded them.
     ///
     /// # Errors
     /// Returns the errors of [`Node::barrier`] and [`Node::propose`].
@@ -467,8 +470,8 @@ impl Node {
     /// command is proposed again only when it is certain that the earlier attempt was not applied and never will be.
     ///
     /// # Errors
-    /// Each [`NodeError`] documents whether the command may still be applied. [`NodeError::WaitTimeout`] is never
-    /// returned.
+    /// Each [`NodeError`] variant documents whether the command may still be applied. [`NodeError::WaitTimeout`] is
+    /// never returned.
     pub async fn propose(
         &self,
         command: Command,
@@ -509,9 +512,9 @@ impl Node {
         }
     }
 
-    /// Returns the cluster version that an entry requires, after waiting up to one election timeout for the cluster to
-    /// reach it. The wait covers a new cluster, which raises its version right after startup, but not a rolling
-    /// upgrade.
+    /// Returns the cluster version that a proposal requires, after waiting up to one election timeout for the cluster
+    /// to reach that version. This is long enough for a new cluster, which raises its version right after startup, but
+    /// not for a rolling upgrade to finish.
     async fn await_version(
         &self,
         command: &Command,
@@ -533,7 +536,7 @@ impl Node {
         }
     }
 
-    /// Returns the state digest at `index`, if this member applied that entry recently.
+    /// Returns the hash of the replicated state as of log index `index`, if this member applied that entry recently.
     pub(super) fn digest_at(&self, index: u64) -> Option<u64> {
         self.inner.common.digests.at(index)
     }

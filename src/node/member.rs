@@ -33,8 +33,8 @@ use std::sync::Arc;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 
-/// Capacity of the event loop's queue. While the loop waits for the disk, this many events can arrive before calls are
-/// rejected.
+/// Capacity of the event loop's queue. While the loop waits for the disk, this many events can be queued; further
+/// client calls are rejected.
 const EVENTS_WAITING_MAX: usize = 8192;
 
 /// Maximum number of unacknowledged appends pipelined to one follower.
@@ -43,7 +43,8 @@ const INFLIGHT_APPENDS_MAX: usize = 256;
 /// Maximum size of uncommitted entries, in bytes. Above it, raft drops proposals until some entries commit.
 const UNCOMMITTED_BYTES_MAX: u64 = 64 << 20;
 
-/// Maximum size of the entries applied in one batch, in bytes, so that a long replay does not starve ticks.
+/// Maximum total size of the log entries applied in one batch, in bytes. It keeps a long log replay from delaying raft
+/// ticks.
 const COMMITTED_BYTES_MAX: u64 = 1 << 20;
 
 /// A started member: its handle, its services and its event loop task.
@@ -63,8 +64,8 @@ pub struct RunningMember {
 impl RunningMember {
     /// Opens the store and starts the event loop, which runs until `stop` is `true` or its sender is dropped.
     ///
-    /// A missing store is created if the member joins a running cluster, is the only member, or advertises no client
-    /// URLs by which peers could recognise it. Any other member without a store must first call
+    /// A missing store is created in three cases: the member joins a running cluster, it is the only member, or it
+    /// advertises no client URLs by which peers could recognise it. Any other member without a store must first call
     /// [`confirm_first_start`](super::confirm_first_start) and then start with [`RunningMember::start_as`].
     ///
     /// # Errors
@@ -83,9 +84,9 @@ impl RunningMember {
         RunningMember::start_as(options, config, disk, clock, observer, peer_tls, stop).await
     }
 
-    /// Starts a member like [`RunningMember::start`], with explicit version settings that may differ from the build's version.
-    /// Set `is_unknown` once the peers have confirmed that they do not know this member; a missing store is then
-    /// created.
+    /// Starts a member like [`RunningMember::start`], but with explicit version settings, which may differ from the
+    /// build's version. Set `is_unknown` if the peers have confirmed that this member has never run before; a missing
+    /// store is then created.
     ///
     /// # Errors
     /// Returns the errors of [`RunningMember::start`], or [`MemberError::Outdated`] if the cluster version is newer than the
@@ -201,7 +202,7 @@ fn first_view(state: &State, term: u64, storage: &Storage) -> Result<Arc<View>, 
     }))
 }
 
-/// Builds the in-memory state, including all derived data, from the stored image.
+/// Builds the in-memory state, including all derived data, from the records (`image`) that were loaded from the store.
 fn restore(storage: &Storage, mut image: Image, created: bool) -> Result<State, MemberError> {
     if planted(Bug::EnabledFlagLostOnBoot) {
         image.meta.auth_enabled = false;
@@ -221,8 +222,8 @@ fn restore(storage: &Storage, mut image: Image, created: bool) -> Result<State, 
     Ok(state)
 }
 
-/// Opens or creates the store and copies its ids into `config`. A joining member without a store first gets its ids
-/// from its peers.
+/// Opens or creates the store, and copies the cluster id and member id from it into `config`. A joining member without
+/// a store first gets these ids from its peers.
 async fn open_or_create_store(
     config: &mut Config,
     version_config: VersionConfig,

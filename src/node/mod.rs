@@ -1,9 +1,9 @@
-//! Drives raft: the event loop, the log store, peer connections, read barriers, pending proposals and the published
-//! view.
+//! Drives raft: the event loop, the log store, peer connections, ReadIndex requests, pending proposals and the state
+//! snapshots that readers use.
 //!
 //! A request enters through [`Node`], which passes it to the event loop ([`event_loop`]) and waits for the result. Only
-//! the loop touches raft and the state. It publishes two watched values, the [`View`] and the [`NodeStatus`]. This
-//! module makes no authorisation decisions.
+//! the loop touches raft and the state. It publishes two values that other tasks can watch: a read-only state snapshot
+//! ([`View`]) and the [`NodeStatus`]. This module makes no authorisation decisions.
 
 mod apply;
 mod barriers;

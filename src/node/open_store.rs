@@ -1,4 +1,4 @@
-//! Opens a member's store and verifies that it belongs to this member and has lost no commits.
+//! Opens a member's store, and verifies that it belongs to this member and has lost no committed transactions.
 
 use super::failure::MemberError;
 use crate::config::{Config, Member as ConfigMember, VersionConfig};
@@ -10,8 +10,8 @@ use crate::storage::{CommitCounter, LoadedStore, Storage, StoreIdentity};
 /// Size of redb's cache, in bytes. It is small in simulations, which run many members with small stores in one process.
 const CACHE_BYTES: usize = if cfg!(simulated) { 1 << 20 } else { 32 << 20 };
 
-/// Opens the store and verifies that it has lost no commits. `uses_tls` is whether peer connections use TLS, and
-/// `may_create` is whether a new store may be created.
+/// Opens the store and verifies that it has lost no committed transactions. `uses_tls` is whether peer connections use
+/// TLS, and `may_create` is whether a new store may be created.
 pub(super) async fn open(
     config: &Config,
     version_config: VersionConfig,
@@ -29,7 +29,8 @@ pub(super) async fn open(
     open_as(ids, (&members, version), may_create, disk).await
 }
 
-/// Opens the store like `open`, with explicit ids and with the cluster's initial `members` and `version`.
+/// Opens the store like `open`, but takes the cluster id, the member id, and the cluster's initial `members` and
+/// `version` as arguments instead of from the configuration.
 pub(super) async fn open_as(
     (cluster_id, member_id): (u64, u64),
     (members, version): (&[(u64, MemberRecord)], Version),
@@ -64,8 +65,8 @@ pub(super) async fn open_as(
     Ok((storage, loaded, commits))
 }
 
-/// Planted bug: after an incomplete compaction, sets the revision to that of the newest version that survives the
-/// compaction.
+/// Deliberately planted bug: if a compaction is unfinished at startup, resets the store's revision to that of the
+/// newest key version that survives the compaction.
 fn planted_derive_revision_from_live_versions(image: &mut Image) {
     let kept = State::restore(image.clone()).image().history;
     if kept.len() < image.history.len() {

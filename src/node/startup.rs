@@ -4,8 +4,8 @@
 //! mistaken for a cluster with auth disabled. The store does not record the exact applied index at the time of a crash,
 //! so the member waits until one of these holds:
 //!
-//! - It has applied the whole log that it started with. It cannot have applied more before, since only synced entries
-//!   are applied.
+//! - It has applied the whole log that it started with. It cannot have applied more than that before the restart,
+//!   because only entries that are synced to disk are applied.
 //! - It has completed a ReadIndex and applied up to it. This is the only option for a member that has never caught up.
 
 use super::View;
@@ -32,7 +32,7 @@ impl Startup {
         }
     }
 
-    /// Records that the published view is recent enough. Later views are too.
+    /// Records that the member has caught up after its start, so that it may serve from its local state from now on.
     pub(super) fn finish(&self) {
         self.has_caught_up.store(true, Ordering::Release);
     }
@@ -41,14 +41,16 @@ impl Startup {
         self.has_caught_up.load(Ordering::Acquire)
     }
 
-    /// Whether `view` is recent enough without a ReadIndex.
+    /// Whether the state snapshot `view` shows that the member has replayed the whole log that it started with, and had
+    /// caught up before. If so, the member may serve without a ReadIndex.
     pub(super) fn has_replayed(&self, view: &View, config: &Config) -> bool {
         self.log_end > 0 && view.applied_index() >= self.log_end && has_published(view, config)
     }
 }
 
-/// Whether the state contains this member's name and client URLs. A member publishes them after its first ReadIndex
-/// ([`Node::introduce`](super::Node::introduce)), so they prove that it has caught up at least once.
+/// Whether the replicated state contains this member's name and client URLs. A member proposes them only after its
+/// first ReadIndex ([`Node::introduce`](super::Node::introduce)), so their presence proves that it has caught up at
+/// least once.
 fn has_published(view: &View, config: &Config) -> bool {
     view.state.member(config.member_id).is_some_and(|own| {
         !own.name.is_empty() && (!own.client_urls.is_empty() || config.advertise_client.is_empty())

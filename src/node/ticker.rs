@@ -27,8 +27,8 @@ impl Ticker {
         }
     }
 
-    /// Completes once per period. Ticks missed while the process was paused are skipped, because a burst of ticks would
-    /// look like a silent leader.
+    /// Waits for the next raft tick. Ticks missed while the process was paused are skipped, because a burst of ticks
+    /// would make raft think that the leader has timed out.
     pub(super) async fn tick(&mut self) {
         loop {
             (&mut self.timer).await;

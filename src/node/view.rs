@@ -1,4 +1,4 @@
-//! Values that the event loop publishes: the view for readers and the node's status.
+//! Values that the event loop publishes: a read-only state snapshot for readers, and the node's status.
 
 use crate::state::State;
 use crate::storage::Reader;
@@ -6,17 +6,17 @@ use crate::storage::Reader;
 /// A consistent, read-only snapshot of the state and the stored values at one applied index.
 #[derive(Debug)]
 pub struct View {
-    /// Replicated state at the view's applied index.
+    /// Replicated state as of this snapshot's applied index.
     pub state: State,
-    /// Raft term at the time the view was published, for response headers.
+    /// Raft term at the time this snapshot was published, for response headers.
     pub term: u64,
-    /// Stored values at the view's applied index. While a view is held, the store cannot reuse the space of data that
-    /// has changed since.
+    /// Reader for the stored values as of this snapshot's applied index. While it is held, the store cannot reuse the
+    /// space of data that has changed since.
     pub values: Reader,
 }
 
 impl View {
-    /// Returns the applied index of the view.
+    /// Returns the index of the last log entry that this state snapshot includes.
     pub fn applied_index(&self) -> u64 {
         self.state.meta().applied_index
     }
@@ -35,6 +35,6 @@ pub struct NodeStatus {
     pub applied_index: u64,
     /// Size of the store, in bytes.
     pub db_size: u64,
-    /// Bytes of the store that hold versions of keys.
+    /// Number of bytes in the store that hold key-value data, including old versions.
     pub db_size_in_use: u64,
 }

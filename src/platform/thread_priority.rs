@@ -21,11 +21,13 @@ pub(super) fn lower_priority() {
 mod linux {
     use std::io;
 
-    /// Nice value of a worker thread. The thread gets about a tenth of a contended CPU, and all of an idle one.
+    /// Nice value of a worker thread. With it, the thread gets about a tenth of a contended CPU, and all of an idle
+    /// one.
     const NICENESS: i32 = 10;
 
-    /// Time slice to request, in nanoseconds, which is the maximum that Linux grants. Since Linux 6.12, a waking thread
-    /// with a shorter slice preempts this one instead of waiting for its slice to end. Older kernels ignore the value.
+    /// Scheduler time slice that a worker thread requests, in nanoseconds. This is the longest that Linux grants. Since
+    /// Linux 6.12, a waking thread with a shorter slice preempts the worker instead of waiting for the worker's slice
+    /// to end. Older kernels ignore the value.
     const TIME_SLICE_NANOS: u64 = 100_000_000;
 
     pub(super) fn lower_priority() -> io::Result<()> {

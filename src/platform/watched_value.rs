@@ -1,19 +1,20 @@
 //! A value with one writer and any number of readers that can wait for it to change.
 //!
-//! This replaces tokio's `watch`, which spreads its waiters over eight lists with an RNG seeded from a process-wide
-//! counter. With two or more waiters, the wake-up order, and thus the whole simulation, would depend on which other
-//! simulations the process has run. Here, waiters wake in the order in which they started to wait.
+//! This replaces tokio's `watch` channel, which spreads its waiters over eight lists with an RNG seeded from a
+//! process-wide counter. With two or more waiters, the wake-up order, and thus the whole simulation, would depend on
+//! which other simulations the process has run. Here, waiters wake in the order in which they started to wait.
 
 use std::pin::pin;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::Notify;
 
-/// The writing half of a watched value. When it is dropped, pending [`WatchedValue::wait_for`] calls return `None`.
+/// The writing half of a `WatchedValue`, like tokio's `watch::Sender`. When it is dropped, pending
+/// [`WatchedValue::wait_for`] calls return `None`.
 #[derive(Debug)]
 pub struct ValueSetter<T>(Arc<WatchedValueInner<T>>);
 
-/// The reading half of a watched value, which can wait for changes. Clones observe the same value.
+/// A shared value whose changes can be awaited, like tokio's `watch::Receiver`. Clones observe the same value.
 #[derive(Debug)]
 pub struct WatchedValue<T>(Arc<WatchedValueInner<T>>);
 

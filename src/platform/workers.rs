@@ -1,17 +1,17 @@
 //! Worker pool for CPU-heavy jobs such as password hashing. It limits both the running jobs and the waiting callers.
 //!
-//! The real build runs jobs on low-priority threads. A simulation runs them inline after a virtual delay as long as the
-//! real job, so that races last as long as they do in reality.
+//! The real build runs jobs on low-priority threads. A simulation runs each job inline, after a virtual delay that
+//! matches the job's real duration. Other events thus have as much time to race with the job as in reality.
 
 use std::sync::Arc;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout};
 
-/// Maximum number of waiting callers per worker. At about a dozen jobs per second, any further caller would exceed the
-/// seven-second request timeout anyway.
+/// Maximum number of waiting callers per worker. A worker finishes about a dozen jobs per second, so a caller beyond
+/// this limit would exceed the seven-second request timeout anyway.
 const WAITING_PER_WORKER_MAX: usize = 64;
 
-/// The reason why a job produced no result.
+/// The reason why a job submitted to a worker pool produced no result.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum WorkError {
     /// Too many callers are already waiting.
@@ -25,7 +25,7 @@ pub enum WorkError {
     Died(String),
 }
 
-/// A bounded pool of workers.
+/// A pool for CPU-heavy jobs such as password hashing. It limits both the running jobs and the waiting callers.
 pub struct Workers {
     /// One permit per worker.
     workers: Arc<Semaphore>,
@@ -35,7 +35,7 @@ pub struct Workers {
 }
 
 impl Workers {
-    /// Creates a pool that runs up to `workers` jobs at a time, and at least one.
+    /// Creates a pool that runs up to `workers` jobs at a time. A value of 0 is treated as 1.
     pub fn new(workers: usize) -> Workers {
         let workers = workers.max(1);
         let callers = workers
@@ -111,7 +111,8 @@ mod imp {
     /// starting one thread per job would delay other threads by milliseconds.
     const IDLE_MAX: Duration = Duration::from_secs(3_600);
 
-    /// Threads reserved for jobs, because a thread cannot raise its priority again after lowering it.
+    /// Threads that run only low-priority jobs. They are separate from the runtime's threads, because a thread cannot
+    /// raise its priority again after lowering it.
     pub(super) struct WorkerThreads(io::Result<Runtime>);
 
     impl WorkerThreads {
@@ -134,7 +135,7 @@ mod imp {
         }
     }
 
-    /// Does nothing: in the real build the job itself takes the time.
+    /// Does nothing. In the real build a job takes real time, so no delay needs to be simulated.
     pub(super) async fn simulate_job_time() {}
 
     impl Drop for WorkerThreads {

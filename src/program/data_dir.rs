@@ -12,7 +12,8 @@ pub(super) const STORE_FILE: &str = "member.redb";
 /// Permissions of the data directory. Only the owner has access, because the directory holds password hashes.
 const DATA_DIR_MODE: u32 = 0o700;
 
-/// Subdirectory in which etcd keeps its data. Both servers use `default.etcd` as the default data directory.
+/// Name of the subdirectory of a data directory in which etcd keeps its data. It is used to detect etcd's data, because
+/// etcd and Gatehouse share the default data directory `default.etcd`.
 const ETCD_DATA: &str = "member";
 
 /// Rejects a data directory that holds etcd's data, so that a user who migrates from etcd does not silently get an
@@ -32,8 +33,8 @@ pub(super) fn reject_etcd_data_dir(data_dir: &Path) -> io::Result<()> {
     Err(io::Error::new(io::ErrorKind::InvalidData, reason))
 }
 
-/// Returns a temporary path for building `path`, formed by appending `suffix`. The path is checked to be unused, so the
-/// caller may delete it after a failure.
+/// Returns `path` with `suffix` appended, as a temporary name under which to build the file or directory. Nothing
+/// exists under that name yet, so the caller may safely delete it after a failure.
 ///
 /// # Errors
 /// Returns an error if the temporary path already exists.

@@ -87,7 +87,8 @@ pub(crate) fn run() -> ExitCode {
     }
 }
 
-/// Parses the subcommand, if the first argument names one. As in `etcdctl`, its flags need two dashes.
+/// Parses the command line as a subcommand, if the first argument names one. As in `etcdctl`, a subcommand's long flags
+/// must start with two dashes.
 fn parse_subcommand(words: &[OsString]) -> Option<ProgramCommand> {
     let command = Args::command();
     let names = command.get_subcommands().map(clap::Command::get_name);
@@ -167,8 +168,8 @@ fn load_tls(settings: &ServerSettings) -> Result<Tls, Box<dyn std::error::Error>
     })
 }
 
-/// Raises the limit on open files to the maximum. Each connection needs a file descriptor, and shells and services
-/// default to 1024.
+/// Raises the limit on open files to the maximum. Each connection needs a file descriptor, and the default limit in
+/// shells and system services is only 1024.
 fn raise_open_file_limit() {
     if let Err(error) = rlimit::increase_nofile_limit(u64::MAX) {
         tracing::warn!("cannot raise the limit on open files: {error}");

@@ -17,7 +17,7 @@ pub(super) async fn notify_lifecycle(
     }
 }
 
-/// Sets the service's status text, which says which peers the member is waiting for.
+/// Sets the status text that systemd shows for the service. The member uses it to say which peers it is waiting for.
 pub(super) fn notify_status(text: &str) {
     notify(&[NotifyState::Status(text)]);
 }

@@ -1,5 +1,6 @@
-//! First start of a member that bootstraps a cluster with other members. Its ports are already served while it waits
-//! for its peers, so that waiting members can answer each other and monitoring can see why the member is not ready.
+//! First start of a member that bootstraps a cluster with other members. The member waits for its peers to confirm that
+//! it has never run before. It already listens on its ports during that wait, so that waiting members can answer each
+//! other and monitoring can see why the member is not ready.
 
 use super::listeners::{ListenerList, Listeners, peer_options};
 use super::parts::{ServerError, Tls, WaitCallback};
@@ -11,8 +12,8 @@ use axum::Router;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
-/// Waits until the peers confirm that this member has not run before, serving its listeners meanwhile. Returns the
-/// listeners, or `None` if `stop` was signalled.
+/// Waits until the peers confirm that this member has never run before. Meanwhile, the member's listeners answer peers
+/// and health checks. Returns the listeners for reuse, or `None` if `stop` was signalled.
 ///
 /// # Errors
 /// Returns [`MemberError::CannotJoin`](crate::node::MemberError::CannotJoin) if a peer reports that the member has run
@@ -60,8 +61,8 @@ pub(super) async fn wait_for_peers(
     }
 }
 
-/// Tasks that serve listeners temporarily, each with its own stop signal. Tasks that wait on a shared signal wake in
-/// arbitrary order, which would make simulations non-deterministic.
+/// Tasks that serve the listeners while a new member waits for its peers. Each task has its own stop signal, because
+/// tasks that share a signal wake in arbitrary order, which would make simulations non-deterministic.
 type TemporaryServers = Vec<(watch::Sender<bool>, JoinHandle<(Listener, bool)>)>;
 
 fn serve_temporarily(

@@ -12,7 +12,8 @@ use std::sync::Arc;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
-/// Bound listeners, each with a flag for whether it uses TLS if certificates are configured.
+/// Bound listeners, each with a TLS flag. A listener whose flag is set uses TLS, provided that certificates are
+/// configured.
 pub(super) type ListenerList = Vec<(Listener, bool)>;
 
 /// The listeners for gRPC clients, HTTP clients and monitoring.
@@ -35,8 +36,8 @@ impl Listeners {
         })
     }
 
-    /// Spawns a task per listener that serves until `stop`. Client listeners start serving only once `verified` is true,
-    /// after the startup corruption check.
+    /// Spawns one task per listener, which serves until `stop` is signalled. Client listeners start serving only once
+    /// `verified` is true, which means that the corruption check at startup has passed or is disabled.
     pub(super) fn serve(
         self,
         routers: &ApiRouters,
@@ -90,7 +91,8 @@ pub(super) fn spawn_all<L, F: Future<Output = ()> + Send + 'static>(
         .collect()
 }
 
-/// Binds the `secure` and `plain` addresses, marking each listener with whether it should use TLS.
+/// Binds a listener to each of the `secure` and `plain` addresses. Only the listeners of `secure` are flagged to use
+/// TLS.
 pub(super) async fn listen_mixed(
     secure: &[SocketAddr],
     plain: &[SocketAddr],
@@ -126,7 +128,8 @@ pub(super) fn peer_options(config: &Config, tls: Option<ServerTls>) -> ServeOpti
     }
 }
 
-/// Serves clients until `stop`, starting once `verified` shows that the startup corruption check has passed.
+/// Serves clients until `stop` is signalled. Serving begins once `verified` is true, which means that the corruption
+/// check at startup has passed or is disabled.
 pub(super) async fn serve_clients(
     listener: Listener,
     router: axum::Router,

@@ -1,4 +1,4 @@
-//! Assembles and runs a complete member: the node, its peer listeners and its client listeners.
+//! Assembles and runs a complete member: the raft node, its peer listeners and its client listeners.
 
 mod first_start;
 mod listeners;
@@ -47,8 +47,8 @@ pub async fn run_with(
     run_with_wait_callback(config, extras, parts, stop, ready, &|_| ()).await
 }
 
-/// Runs one member like [`run_with`] and reports the wait before its first start. `on_wait` is called with a message that
-/// names the awaited peers, and with an empty string when the wait is over.
+/// Runs one member like [`run_with`], and reports through `on_wait` while a new member waits for its peers before its
+/// first start. `on_wait` receives a message that names those peers, and an empty string when the wait is over.
 ///
 /// # Errors
 /// Returns the errors of [`run`].
@@ -140,8 +140,9 @@ pub async fn run_with_wait_callback(
         .map_err(ServerError::from)
 }
 
-/// Starts the member. A member without data first waits until its peers confirm that it has not run before. Returns the
-/// member and the listeners, or `None` if `stop` was signalled during that wait.
+/// Starts the member. A member without data first waits until its peers confirm that it is really new, and not a former
+/// participant that has lost its data. Returns the member and the listeners, or `None` if `stop` was signalled during
+/// that wait.
 async fn start_member(
     (version_config, on_wait): (VersionConfig, WaitCallback<'_>),
     config: Config,
@@ -193,8 +194,8 @@ fn api_rules(extras: &ExtraConfig, closing: WatchedValue<bool>) -> ApiOptions {
     }
 }
 
-/// Logs readiness and signals `ready` once clients can be served: a quorum exists and this member has caught up with
-/// it.
+/// Waits until a quorum exists and this member has caught up with the cluster. Then logs that clients can be served and
+/// signals `ready`.
 async fn announce_ready(
     node: Node,
     verified: WatchedValue<bool>,

@@ -1,4 +1,4 @@
-//! The dependencies that a server is started with, and the errors that end it.
+//! The dependencies that a server is started with, and the errors that stop a server.
 
 use crate::credential::jwt::Jwt;
 use crate::node::MemberError;
@@ -7,13 +7,13 @@ use crate::platform::{ClientTls, Clock, Disk, ServerTls};
 use std::io;
 use std::sync::Arc;
 
-/// External dependencies of a member: its disk, clock, observer, JWT keys and TLS certificates.
+/// External dependencies that a member is started with: its disk, clock, event observer, JWT keys and TLS certificates.
 pub struct Parts {
     /// Disk that holds all of the member's data.
     pub disk: Disk,
     /// Source of wall-clock and monotonic time.
     pub clock: Clock,
-    /// Observer that receives the member's events.
+    /// Callback object to which the member reports events, such as applied log entries.
     pub observer: Arc<dyn Observer>,
     /// JWT signer and verifier. If set, logins return JWTs instead of simple tokens.
     pub jwt: Option<Jwt>,
@@ -46,6 +46,6 @@ pub enum ServerError {
     Panicked(String),
 }
 
-/// Callback that receives a message naming the peers that a member waits for before its first start. An empty string
-/// means that the wait is over.
+/// Callback that reports why a new member has not started yet. It receives a message that names the peers that the
+/// member is waiting for, or an empty string when the wait is over.
 pub type WaitCallback<'a> = &'a (dyn Fn(&str) + Send + Sync);

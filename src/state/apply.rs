@@ -1,5 +1,6 @@
-//! The state transition, [`State::apply`]. It checks whether an entry is permitted at its log position, executes it,
-//! and adds the outcome to the digest. A rejected entry changes only the applied index and the digest.
+//! The state transition, [`State::apply`]. It checks the caller's permissions against the state just before the log
+//! entry, executes the entry, and adds the outcome to the digest (the running hash that members compare). A rejected
+//! entry changes only the applied index and the digest.
 
 use super::auth_requirement::AuthRequirement;
 use super::command::{Caller, Command, Identity, MemberOp, Op};
@@ -9,7 +10,7 @@ use super::{ReadError, State, ValueError, Values, digest, kv, v2};
 use crate::planted::{Bug, planted};
 
 impl State {
-    /// Applies one committed entry. `command` is `None` for raft's own empty entries.
+    /// Applies one committed log entry. `command` is `None` for raft's own empty entries.
     ///
     /// # Errors
     /// Returns a [`ValueError`] if the store fails. The state is then unusable and the member must stop.
@@ -165,7 +166,7 @@ impl State {
     }
 
     /// Checks that the caller may execute `op` in this state. `Authenticate` needs no credential, because the member
-    /// that received the login has already compared the password.
+    /// that received the login has already verified the password.
     ///
     /// # Errors
     /// Returns the first of these that applies: [`ApplyError::UserEmpty`], [`ApplyError::InvalidAuthToken`],
@@ -228,8 +229,8 @@ impl State {
     }
 }
 
-/// Planted bug: whether apply skips the permission check because the member that received the request has already made
-/// it.
+/// Planted bug: whether apply skips the permission check and relies on the earlier check by the member that received
+/// the request.
 fn planted_checked_before_apply(op: &Op, caller: &Caller) -> bool {
     let is_data = matches!(op, Op::Put(_) | Op::DeleteRange(_) | Op::Txn(_));
     (is_data && (planted(Bug::StaleMemberCheckA) || planted(Bug::CheckAtApiLayerA)))

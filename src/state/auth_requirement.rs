@@ -10,19 +10,20 @@ use crate::planted::{Bug, planted};
 /// The authorisation that an RPC requires of its caller while auth is enabled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AuthRequirement {
-    /// No credential is required, because clients need the call to obtain one.
+    /// No credential is required. This applies to the calls that a client needs in order to log in.
     Open,
     /// Any valid credential is required.
     Known,
     /// The caller needs permission for every key that the call touches.
     Keys,
-    /// The caller must have the role `root`, be the requested user, or hold the requested role.
+    /// The caller must have the role `root`, or be asking about its own user or about a role that it holds.
     Own,
     /// The caller must have the role `root`.
     Admin,
 }
 
-/// A class of callers that an [`AuthRequirement`] either admits or rejects as a whole.
+/// A class of callers, such as anonymous callers or admins. An [`AuthRequirement`] gives the same answer for all
+/// callers of one class.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CallerClass {
     /// A caller without a token.
@@ -31,7 +32,8 @@ pub enum CallerClass {
     BadToken,
     /// A user without any role.
     Powerless,
-    /// A user who may read and write the keys in question, or who requests its own user or role.
+    /// A user without the role `root` who has the permissions that the call needs: on the keys that it touches, or
+    /// because it asks about the user itself or one of the user's roles.
     Entitled,
     /// A user with the role `root`.
     Admin,
@@ -107,8 +109,8 @@ pub const CALLS: [(&str, AuthRequirement); 49] = [
 ];
 
 impl AuthRequirement {
-    /// Returns the requirement of the RPC named `call`. It is used in constants, so an RPC that is missing from the
-    /// table fails to compile.
+    /// Returns the auth requirement of the RPC named `call`. When this is evaluated in a constant, an RPC that is
+    /// missing from `CALLS` causes a compile error.
     ///
     /// # Panics
     /// Panics if the table has no RPC with that name.
@@ -124,8 +126,8 @@ impl AuthRequirement {
         panic!("the RPC is missing from the CALLS table")
     }
 
-    /// Returns the result of the auth check for a class of callers. The server makes this check before any validation
-    /// of the request itself.
+    /// Returns whether a caller of the given class meets this requirement, as the result that the server would give.
+    /// The server makes this check before it validates the request itself.
     ///
     /// # Errors
     /// Returns [`ApplyError::UserEmpty`], [`ApplyError::InvalidAuthToken`] or [`ApplyError::PermissionDenied`] if such
@@ -163,8 +165,8 @@ const fn const_str_eq(one: &str, other: &str) -> bool {
 }
 
 impl State {
-    /// Checks the part of an auth requirement that does not depend on the request. For requirements on keys or names,
-    /// it checks only that the credential is valid.
+    /// Checks the part of an auth requirement that can be decided without looking at the request. If the requirement
+    /// depends on the request's keys, user name or role name, this checks only that the credential is valid.
     ///
     /// # Errors
     /// Returns the errors of [`State::check_identity`] or [`State::check_admin`].

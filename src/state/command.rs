@@ -10,21 +10,21 @@ use bytes::Bytes;
 /// One committed request, with its caller.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Command {
-    /// Random id chosen by the member that received the request. It matches the entry to the waiting call and
-    /// identifies the request in traces.
+    /// Random id chosen by the member that received the request. That member uses it to find the client call that is
+    /// waiting for this log entry. It also identifies the request in traces.
     pub request_id: u64,
-    /// The caller, as resolved when the request was proposed.
+    /// The caller, as identified from its credential when the request was proposed.
     pub caller: Caller,
     /// The requested operation.
     pub op: Op,
 }
 
-/// The identity behind a request, and the auth revision at which it was resolved.
+/// The sender of a request: its identity, and the auth revision at which the receiving member looked up its credential.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Caller {
-    /// Identity resolved from the request's credential.
+    /// The identity that the request's credential stands for.
     pub identity: Identity,
-    /// Auth revision of the view in which the identity was resolved; 0 for an anonymous caller.
+    /// Auth revision of the state in which the receiving member looked up the credential; 0 for an anonymous caller.
     pub auth_revision: u64,
 }
 
@@ -35,7 +35,7 @@ impl Caller {
         auth_revision: 0,
     };
 
-    /// The cluster itself, as the caller of entries that members propose on their own.
+    /// The caller of log entries that members propose on their own initiative, such as lease expiries.
     pub const INTERNAL: Caller = Caller {
         identity: Identity::Internal,
         auth_revision: 0,
@@ -49,27 +49,29 @@ pub enum Identity {
     Anonymous,
     /// A user and the credential it presented. The credential may become invalid before the request is applied.
     User(UserName, Credential),
-    /// The cluster itself (expiry and refresh of tokens, expiry of leases).
+    /// A member acting on its own initiative rather than for a client, for example to expire leases or to refresh and
+    /// expire tokens.
     Internal,
 }
 
 /// The credential that a user presented with a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Credential {
-    /// A simple token, with the user's epoch at the time the token was resolved.
+    /// A simple token: its id, and the user's credential epoch when the token was looked up. The epoch is the auth
+    /// revision from which the user's credentials are valid.
     SimpleToken(TokenKey, u64),
-    /// A JWT, with its `revision` claim.
+    /// A JWT, with the auth revision from its `revision` claim.
     Jwt(u64),
     /// The common name (CN) of a client certificate.
     Certificate,
 }
 
-/// Identifies a simple token in the store. Keys sort in login order and contain no secret.
+/// Id under which a simple token is stored. Ids sort in login order and do not reveal the token.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct TokenKey {
     /// Log index of the login that issued the token.
     pub index: u64,
-    /// SHA-256 of the token's random prefix.
+    /// SHA-256 of the token's secret random part (a simple token has the form `<random prefix>.<log index>`).
     pub prefix_hash: [u8; 32],
 }
 
@@ -90,11 +92,12 @@ pub enum Op {
     LeaseRevoke(i64),
     /// Renews a lease for its full TTL.
     LeaseRenew(i64),
-    /// Expires a lease that was not renewed in time. Only the cluster may propose this. Holds the lease id and the log
-    /// index of the last renewal known to the proposer. If the lease has been renewed since, the entry has no effect.
+    /// Expires a lease that was not renewed in time. Holds the lease id and the log index of the last renewal known to
+    /// the proposer. If the lease has been renewed since, the entry has no effect. Clients cannot request this
+    /// operation.
     LeaseExpire(i64, u64),
-    /// Records the remaining TTL of leases, as pairs of id and seconds, for use by a later leader. Only the cluster may
-    /// propose this.
+    /// Records the remaining TTL of leases, as pairs of lease id and seconds, so that a later leader can continue the
+    /// countdown. Clients cannot request this operation.
     LeaseCheckpoint(Vec<(i64, i64)>),
     /// Changes the cluster's membership or alarms.
     Member(MemberOp),
@@ -118,21 +121,21 @@ pub enum Op {
     RoleAdd(RoleName),
     /// Deletes a role and revokes it from every user.
     RoleDelete(RoleName),
-    /// Grants a permission to a role. `None` means that the request had no permission, which is rejected only after the
-    /// admin check.
+    /// Grants a permission to a role. `None` means that the request omitted the permission field. Such a request is
+    /// rejected, but only after the check that the caller is an admin.
     RoleGrantPermission(RoleName, Option<Permission>),
     /// Revokes a role's permission on exactly this key and range end.
     RoleRevokePermission(RoleName, RawRange),
-    /// Records that simple tokens have been used, which postpones their expiry. Only the cluster may propose this.
-    /// Tokens that no longer exist are ignored.
+    /// Records that simple tokens have been used, which postpones their expiry. Tokens that no longer exist are
+    /// ignored. Clients cannot request this operation.
     TokenRefresh(Vec<TokenKey>),
-    /// Expires idle simple tokens. Only the cluster may propose this. Each token comes with the refresh count known to
-    /// the proposer, and is kept if it has been refreshed since.
+    /// Expires idle simple tokens. Each token is listed with its refresh count as the proposer saw it. A token whose
+    /// count has changed since is kept. Clients cannot request this operation.
     TokenExpire(Vec<(TokenKey, u64)>),
-    /// A command of the v2 API, which has its own users and carries its own caller.
+    /// A command of etcd's v2 API. That API has separate users, so the command contains its own v2 caller.
     V2(Box<v2::Command>),
-    /// Raises the cluster version to one that all members support. Only the cluster may propose this. The version never
-    /// decreases.
+    /// Raises the cluster version to one that all members support. The version never decreases. Clients cannot request
+    /// this operation.
     ClusterVersion(Version),
 }
 
@@ -333,17 +336,17 @@ pub struct Compare {
 /// Comparison operator between a key's stored field and the operand.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Relation {
-    /// Stored = operand.
+    /// The key's field must equal the operand.
     Equal,
-    /// Stored > operand.
+    /// The key's field must be greater than the operand.
     Greater,
-    /// Stored < operand.
+    /// The key's field must be less than the operand.
     Less,
-    /// Stored ≠ operand.
+    /// The key's field must differ from the operand.
     NotEqual,
 }
 
-/// The field that a comparison reads, with the value to compare it with.
+/// The field of a key that a transaction's comparison reads, with the value to compare it with.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Operand {
     /// Compares the version, the number of puts since the key was created.
@@ -363,26 +366,27 @@ pub enum Operand {
 pub struct Authenticate {
     /// Name of the user who logs in.
     pub user: UserName,
-    /// The user's epoch at the time its password hash was read for the comparison.
+    /// The user's credential epoch (the auth revision from which its credentials are valid) when the password was
+    /// checked. If the epoch has changed by the time of apply, no token is issued.
     pub epoch: u64,
     /// Kind of token to issue.
     pub kind: TokenKind,
-    /// SHA-256 of the token's random prefix.
+    /// SHA-256 of the new token's secret random part (a simple token has the form `<random prefix>.<log index>`).
     pub prefix_hash: [u8; 32],
-    /// Token limits configured on the member that received the login. They are part of the entry because flags may
+    /// Token limits configured on the member that received the login. They are part of the log entry because flags may
     /// differ between members, but all members must apply the entry identically.
     pub limits: TokenLimits,
 }
 
-/// Limits on the number of live simple tokens. The default is unlimited, which is how entries written by versions
-/// without limits are applied.
+/// Limits on the number of live simple tokens. The default is unlimited. It applies to log entries from older server
+/// versions, which carry no limits.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct TokenLimits {
-    /// Maximum number of live tokens per user; 0 means no limit. A login beyond it evicts the user's least recently
-    /// refreshed token, in log order.
+    /// Maximum number of live tokens per user; 0 means no limit. A login that would exceed it evicts the user's token
+    /// whose last refresh is earliest in the log.
     pub per_user: u64,
-    /// Maximum number of live tokens in total; 0 means no limit. A login beyond it is rejected, unless the per-user
-    /// limit evicts a token to make space.
+    /// Maximum number of live tokens of all users together; 0 means no limit. A login that would exceed it is rejected,
+    /// unless the per-user limit evicts one of that user's tokens and so makes space.
     pub total: u64,
 }
 
@@ -398,7 +402,7 @@ pub enum TokenKind {
 /// Request to create a user.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UserAdd {
-    /// Name of the user. An empty name is rejected, after the admin check.
+    /// Name of the user. An empty name is rejected, but only after the check that the caller is an admin.
     pub name: UserName,
     /// Hash of the user's password; empty for a `no_password` user.
     pub password: PasswordHash,

@@ -1,5 +1,5 @@
-//! Hashes that detect divergence between members. They cover each entry with its outcome, the auth store, and the keys.
-//! Every value is length-prefixed or of fixed size, so two different states never have the same encoding.
+//! Hashes that detect divergence between members. They cover each applied log entry with its outcome, the auth store,
+//! and the keys. Every value is length-prefixed or of fixed size, so two different states never have the same encoding.
 
 use super::command::{Alarm, LeaseGrant, Permission, PermissionKind, RawRange, TokenKey};
 pub(super) use super::fingerprint::Fingerprint;
@@ -12,8 +12,8 @@ use super::record::{
     KvRecord, KvRevision, LeaseRecord, MemberRecord, MemberRole, Meta, TokenRecord, UserRecord,
 };
 
-/// Returns the running digest after an entry with the outcome `applied`. `meta` describes the state after the entry,
-/// but still holds the previous digest.
+/// Returns the new digest (the running hash over all applied log entries) after the entry whose outcome is `applied`.
+/// `meta` must describe the state after that entry, except that `meta.digest` is still the previous digest.
 pub(super) fn of_entry(meta: &Meta, applied: &AppliedEntry) -> u64 {
     let mut fingerprint = Fingerprint::default();
     fingerprint.number(meta.digest);
@@ -341,7 +341,8 @@ impl Fingerprint {
     }
 }
 
-/// Returns the number that represents an error in the digest. Append new numbers and never change existing ones.
+/// Returns the number that stands for `error` in the hash that members compare. Existing numbers must never change; a
+/// new error gets a new number.
 fn error_code(error: &ApplyError) -> u8 {
     match error {
         ApplyError::UserEmpty => 0,

@@ -1,8 +1,8 @@
-//! Side effects of an entry, collected while it is applied.
+//! Side effects of a log entry, collected while it is applied.
 
 use super::outcome::{Event, Write};
 
-/// The store writes and watch events of one entry, both in order. Empty for a rejected entry.
+/// The store writes and watch events that one log entry produces, both in order. Empty for a rejected entry.
 #[derive(Debug, Default)]
 pub(super) struct ApplyEffects {
     /// Changes that the store must persist.
@@ -12,7 +12,7 @@ pub(super) struct ApplyEffects {
 }
 
 impl ApplyEffects {
-    /// Whether the entry produced no writes and no events.
+    /// Whether the log entry produced no store writes and no watch events.
     pub(super) fn is_empty(&self) -> bool {
         self.writes.is_empty() && self.events.is_empty()
     }

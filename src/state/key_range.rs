@@ -1,6 +1,6 @@
-//! [`KeyRange`], the half-open interval that a key and a range end denote. Grants, permission checks and reads all use
-//! it, so a request is never authorised for one range and executed on another. This module knows nothing about users or
-//! data.
+//! [`KeyRange`], the half-open interval of keys that etcd's `key` and `range_end` fields describe. Grants, permission
+//! checks and reads all use it, so a request is never authorised for one range and executed on another. This module
+//! does not depend on users or stored data.
 
 use super::command::RawRange;
 use bytes::Bytes;
@@ -23,7 +23,8 @@ impl UpperBound {
         }
     }
 
-    /// Whether an interval with this bound overlaps or is adjacent to a later interval that begins at `start`.
+    /// Whether an interval that ends at this bound overlaps or directly adjoins a later interval that begins at
+    /// `start`.
     pub(super) fn reaches(&self, start: &Bytes) -> bool {
         match self {
             UpperBound::Before(end) => start <= end,
@@ -73,8 +74,8 @@ impl KeyRange {
 }
 
 impl RawRange {
-    /// Converts the range to an interval. An empty end selects the single key, and an end of one zero byte is unbounded
-    /// (etcd's `server/auth/range_perm_cache.go`).
+    /// Converts etcd's `key` and `range_end` to a half-open interval. An empty `range_end` selects the single key, and
+    /// a `range_end` of one zero byte selects all keys from `key` on (etcd's `server/auth/range_perm_cache.go`).
     pub(super) fn interval(&self) -> KeyRange {
         match &self.range_end[..] {
             [] => KeyRange::single(&self.key),

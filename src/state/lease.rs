@@ -1,5 +1,4 @@
-//! Leases and the keys attached to them. This module has no clock: leases expire through entries that the cluster
-//! proposes.
+//! Leases and the keys attached to them. This module has no clock: a lease expires only when a log entry says so.
 
 use super::command::LeaseGrant;
 use super::effects::ApplyEffects;
@@ -16,7 +15,7 @@ const TTL_MAX: i64 = 9_000_000_000;
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct Leases {
     records: OrdMap<i64, LeaseRecord>,
-    /// Pairs of lease id and attached key, derived from the latest version of each key.
+    /// Pairs of a lease id and a key attached to that lease, derived from the latest version of each key.
     attached: OrdSet<(i64, Bytes)>,
 }
 
@@ -50,7 +49,8 @@ impl Leases {
             .map(|(_, key)| key)
     }
 
-    /// Moves `key` from the lease `before` to the lease `now`. An id of 0 means no lease.
+    /// Detaches `key` from the lease with id `before` and attaches it to the lease with id `now`. An id of 0 means no
+    /// lease.
     pub(super) fn attach(&mut self, key: &Bytes, before: i64, now: i64) {
         if before == now {
             return;
@@ -63,7 +63,7 @@ impl Leases {
         }
     }
 
-    /// Creates a lease. `index` is the log index of the entry.
+    /// Creates a lease. `index` is the log index at which the grant is applied.
     ///
     /// # Errors
     /// Returns [`ApplyError::LeaseNotFound`] for id 0, [`ApplyError::LeaseTtlTooLarge`] if the TTL is above the

@@ -1,9 +1,9 @@
 //! The replicated state machine: auth store, permissions, key index and transactions. It is deterministic: the same
-//! state and entry give the same result on every member. This module therefore uses no clock, randomness, I/O, threads
-//! or async.
+//! state and log entry give the same result on every member. This module therefore uses no clock, randomness, I/O,
+//! threads or async.
 //!
 //! [`State::apply`] is the only observable state transition, and [`State::restore`] is the only constructor. Clones are
-//! cheap because the maps share structure, so a member publishes a consistent view to its readers by cloning.
+//! cheap because the maps share structure, so a member gives its readers a consistent snapshot by cloning the state.
 
 #![deny(
     clippy::disallowed_methods,
@@ -58,7 +58,7 @@ use v2::V2;
 
 pub use crate::deprecated::state::*;
 
-/// Replicated state at one log index.
+/// The replicated state machine's complete state after one applied log index.
 #[derive(Clone, Debug, PartialEq)]
 pub struct State {
     applied_index: u64,
@@ -78,12 +78,13 @@ pub struct LoginRecord {
     pub password: PasswordHash,
     /// Whether the user has no password and can authenticate only with a certificate.
     pub no_password: bool,
-    /// The user's epoch, to be included in the `Authenticate` entry.
+    /// The user's credential epoch: the auth revision from which the user's credentials are valid. The login puts it
+    /// into its `Authenticate` log entry, so that apply can detect a password change in between.
     pub epoch: u64,
 }
 
 impl State {
-    /// Builds the state, including all derived structures, from its stored form.
+    /// Builds the in-memory state, including all indexes and caches, from the stored records in `image`.
     pub fn restore(image: Image) -> State {
         let Image {
             meta,
@@ -112,23 +113,25 @@ impl State {
         }
     }
 
-    /// Planted bug: users that exist in `before` keep the cached permissions they had there.
+    /// Planted bug: every user that also exists in the earlier state `before` gets its outdated cached permissions from
+    /// there.
     pub(crate) fn planted_keep_stale_permissions(&mut self, before: &State) {
         self.auth.planted_keep_stale_permissions(&before.auth);
     }
 
-    /// Planted bug: clears the cached permissions of every user. Admins stay admins.
+    /// Planted bug: clears the cached key permissions of every user. Users with the role `root` keep full access.
     pub(crate) fn planted_clear_permissions(&mut self) {
         self.auth.planted_clear_permissions();
     }
 
-    /// Starts a sweep that removes the versions made obsolete by the latest compaction.
+    /// Starts an incremental scan (a sweep) that removes the key versions made obsolete by the latest compaction.
     pub(crate) fn begin_sweep(&self) -> CompactionSweep {
         CompactionSweep::new(&self.kv)
     }
 
-    /// Advances `sweep` by examining at most `budget` versions. Returns the removed versions, which the store can then
-    /// delete, oldest version of each key first. The observable state does not change.
+    /// Continues the removal of compacted key versions, examining at most `budget` versions. Returns the revisions of
+    /// the removed versions, oldest first for each key, so that the store can delete them too. The results of reads do
+    /// not change.
     pub(crate) fn sweep(
         &mut self,
         sweep: &mut CompactionSweep,
@@ -137,7 +140,7 @@ impl State {
         sweep.step(&mut self.kv, budget)
     }
 
-    /// Returns the whole state in its stored form, such that `restore(image()) == self`.
+    /// Returns the whole state as the records that the store persists, such that `restore(image()) == self`.
     pub fn image(&self) -> Image {
         Image {
             meta: self.meta(),
@@ -151,8 +154,8 @@ impl State {
         }
     }
 
-    /// Returns the metadata (applied index, revisions, digest), which must be stored atomically with the writes of the
-    /// same batch.
+    /// Returns the state's metadata: applied index, revisions and running hash. It must be stored atomically with the
+    /// writes of the log entries that led to it.
     pub fn meta(&self) -> Meta {
         let mut meta = Meta {
             applied_index: self.applied_index,
@@ -231,15 +234,15 @@ impl State {
     /// Checks that the caller may keep a watch that is already open.
     ///
     /// # Errors
-    /// Returns [`ApplyError::UserEmpty`] for an anonymous caller, [`ApplyError::InvalidAuthToken`] if the user's epoch
-    /// has changed since the watch was opened, and [`ApplyError::PermissionDenied`] if the caller may no longer read
-    /// the range.
+    /// Returns [`ApplyError::UserEmpty`] for an anonymous caller, [`ApplyError::InvalidAuthToken`] if the user's
+    /// credentials have been invalidated (for example by a password change) since the watch was opened, and
+    /// [`ApplyError::PermissionDenied`] if the caller may no longer read the range.
     pub fn permit_open_watch(&self, caller: &Caller, range: &RawRange) -> Result<(), ApplyError> {
         self.auth.long_running_access(caller)?.read(range)
     }
 
-    /// Checks that a caller may keep waiting for a lock or election. The caller must be able to read the range `queue`
-    /// and to write its own `key` in it.
+    /// Checks that a caller may keep waiting for a lock or election. `queue` is the key range that holds one key per
+    /// waiter. The caller must be able to read that range and to write its own `key` in it.
     ///
     /// # Errors
     /// Returns the same errors as [`State::permit_open_watch`].
@@ -257,8 +260,8 @@ impl State {
         access.write(&RawRange::single(key))
     }
 
-    /// Revalidates the caller of a long-running request, and returns a caller that is valid for a new request in this
-    /// state.
+    /// Checks that the caller of a long-running request, such as a lock wait, is still valid. Returns the same caller
+    /// with a credential that this state accepts for follow-up requests, even if the original token has expired.
     ///
     /// # Errors
     /// Returns the same errors as [`State::permit_open_watch`], except that key permissions are not checked.
@@ -331,7 +334,8 @@ impl State {
         self.members.is_removed(id)
     }
 
-    /// Returns all active alarms, each with the member id it was raised for. The id need not belong to a member.
+    /// Returns all active alarms, each with the member id it was raised for. As in etcd, an alarm can be raised for an
+    /// id that no member has.
     pub fn alarms(&self) -> impl Iterator<Item = (u64, Alarm)> {
         self.members.alarms()
     }
@@ -417,8 +421,8 @@ impl State {
         self.auth.enabled()
     }
 
-    /// Whether the outcome for `caller` is independent of key permissions: it has full access, or its credential is
-    /// missing or invalid.
+    /// Whether permissions on individual keys are irrelevant for `caller`. This is true if the caller may access all
+    /// keys, and also if it is rejected anyway because its credential is missing or invalid.
     pub(crate) fn is_unrestricted(&self, caller: &Caller) -> bool {
         self.auth.is_unrestricted(caller).unwrap_or(true)
     }
@@ -428,18 +432,19 @@ impl State {
         self.auth.revision()
     }
 
-    /// Returns the password hash and epoch needed to check a login, or `None` for an unknown user.
+    /// Returns the data needed to check a login of `user`, including the password hash, or `None` for an unknown user.
     pub fn login_record(&self, user: &UserName) -> Option<LoginRecord> {
         self.auth.login_record(user)
     }
 
-    /// Returns the record of a simple token, if the token is live.
+    /// Returns the record of the simple token identified by `key`, or `None` if the token has expired or been revoked.
     pub fn token(&self, key: &TokenKey) -> Option<&TokenRecord> {
         self.auth.token(key)
     }
 
-    /// Returns the simple tokens that were last refreshed (or issued) at or before log index `index`, least recently
-    /// refreshed first. Each comes with its refresh count.
+    /// Returns the simple tokens that have not been issued or refreshed after log index `index`, which makes them
+    /// candidates for expiry. The least recently refreshed token comes first. Each comes with the number of times it
+    /// has been refreshed.
     pub fn tokens_refreshed_until(
         &self,
         index: u64,

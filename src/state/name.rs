@@ -44,6 +44,6 @@ name! {
     RoleName
 }
 
-/// Name of the root user and of the root role. Both are protected while auth is enabled (etcd's
+/// Name of the root user and of the root role. Neither can be deleted while auth is enabled (etcd's
 /// `server/auth/store.go`).
 pub const ROOT: &str = "root";

@@ -1,4 +1,4 @@
-//! The output of applying an entry: a result for the caller, writes for the store and events for watchers.
+//! The output of applying a log entry: a result for the caller, writes for the store and events for watchers.
 
 use super::command::{LeaseGrant, Permission, TokenKey};
 use super::name::{RoleName, UserName};
@@ -7,37 +7,39 @@ use super::v2;
 use super::version::Version;
 use bytes::Bytes;
 
-/// The result, store writes and watch events of one applied entry.
+/// The result, store writes and watch events of one applied log entry.
 #[derive(Clone, Debug, PartialEq)]
 pub struct AppliedEntry {
     /// The entry's log index.
     pub index: u64,
-    /// Key-value revision after the entry, for the response header.
+    /// Key-value revision after the log entry was applied, for the response header.
     pub revision: i64,
     /// Result for the caller. An error means that the request was rejected; the entry still counts as applied.
     pub result: Result<Response, ApplyError>,
     /// Changes that the store must persist, in order.
     pub writes: Vec<Write>,
-    /// Events for watchers, in order. Auth changes appear at their position among the key events.
+    /// Events for watchers. Key changes and auth changes share this one list, in the order in which they happened.
     pub events: Vec<Event>,
 }
 
 /// The response to a request that was applied successfully.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Response {
-    /// Response to [`super::command::Put`]: the previous pair, if it was requested and exists.
+    /// Response to [`super::command::Put`]: the previous key-value pair, if it was requested and exists.
     Put(Option<KeyValue>),
     /// Response to [`super::command::DeleteRange`].
     DeleteRange(DeleteResult),
     /// Response to [`super::command::Txn`].
     Txn(TxnResponse),
-    /// Response to a login with a simple token: the key of the new token.
+    /// Response to a login that issued a simple token: the id under which the new token is stored.
     Authenticated(TokenKey),
-    /// The user's epoch changed after the password was compared. No token was issued, and the login must be retried.
+    /// The login must be retried, because the user's credentials were invalidated (for example by a password change)
+    /// between the password check and apply. No token was issued.
     AuthenticateAgain,
     /// Response to any request that returns no data.
     Done,
-    /// Response to a login with a JWT: the auth revision to put into the token's claims.
+    /// Response to a successful login when JWTs are in use. Holds the auth revision that the receiving member must put
+    /// into the JWT that it signs.
     Admitted(u64),
     /// Response to a membership or alarm change: the members after the change, with their ids.
     Members(Vec<(u64, MemberRecord)>),
@@ -45,9 +47,10 @@ pub enum Response {
     LeaseGranted(LeaseGrant),
     /// Response to a lease renewal: the full TTL in seconds, or `None` if the lease does not exist.
     LeaseRenewed(Option<i64>),
-    /// Response to a v2 command. It includes v2 errors, which have their own codes and texts.
+    /// Response to a command of the v2 API. A v2 error is carried here and not in `ApplyError`, because v2 has its own
+    /// error codes and texts.
     V2(Result<v2::V2Response, v2::V2Rejection>),
-    /// Response to a cluster version change: the cluster version after the entry.
+    /// Response to a cluster version change: the cluster version after the change was applied.
     ClusterVersion(Version),
 }
 
@@ -65,7 +68,7 @@ pub struct DeleteResult {
 pub struct RangeResult {
     /// The key-value pairs, sorted and limited as requested.
     pub kvs: Vec<KeyValue>,
-    /// Whether the limit cut off further pairs.
+    /// Whether the range has more key-value pairs than the limit allowed to return.
     pub more: bool,
     /// Total number of keys in the range, regardless of the limit.
     pub count: i64,
@@ -85,7 +88,7 @@ pub struct TxnResponse {
 pub enum TxnOpResponse {
     /// Result of a range read.
     Range(RangeResult),
-    /// Result of a put: the previous pair, if it was requested and exists.
+    /// Result of a put: the previous key-value pair, if it was requested and exists.
     Put(Option<KeyValue>),
     /// Result of a deletion.
     DeleteRange(DeleteResult),
@@ -110,17 +113,18 @@ pub struct KeyValue {
     pub lease: i64,
 }
 
-/// One change to the store. The store applies changes in order, in the same transaction that records the applied index.
+/// One change that an applied log entry makes to the on-disk store. The store makes these changes in order, in the same
+/// transaction that records the applied index.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Write {
     /// Writes a new version of a key, or a tombstone.
     Kv(KvRevision, KvRecord),
-    /// Deletes a version of a key that was compacted.
+    /// Deletes one version of a key, which a compaction has made obsolete.
     KvGone(KvRevision),
     /// Writes a user, or deletes it (`None`).
     User(UserName, Option<UserRecord>),
-    /// Writes a row of a role's permissions, or deletes it (`None`). A small role has a single row, named after the
-    /// role.
+    /// Writes one database row of a role's permissions, or deletes the row (`None`). The first field is the row's name.
+    /// A small role has a single row, named after the role; a large role is split over several rows.
     Role(RoleName, Option<Vec<Permission>>),
     /// Writes a simple token, or deletes it (`None`).
     Token(TokenKey, Option<TokenRecord>),
@@ -128,7 +132,7 @@ pub enum Write {
     Lease(i64, Option<LeaseRecord>),
     /// Writes a member record. Removed members keep a record too.
     Member(u64, MemberRecord),
-    /// Writes or deletes a row of the v2 state.
+    /// Writes or deletes one database row of the v2 API's state.
     V2(v2::Row),
 }
 
@@ -143,17 +147,17 @@ pub enum Event {
     AuthChanged,
 }
 
-/// Reason why an entry or a read was rejected. There is one variant for each reason that a caller can act on.
-/// `api/grpc/status.rs` maps each to etcd's code and text.
+/// Reason why the state machine rejected a log entry or a read. There is one variant for each reason that a caller can
+/// act on. `api/grpc/status.rs` maps each to etcd's code and text.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ApplyError {
     /// The caller is anonymous, or a user name is empty.
     #[error("user name is empty")]
     UserEmpty,
-    /// The credential has become invalid since the caller was resolved.
+    /// The caller's token is no longer valid. It expired or was revoked after the receiving member looked it up.
     #[error("invalid auth token")]
     InvalidAuthToken,
-    /// An auth change was applied since the caller was resolved.
+    /// The caller's JWT carries an outdated auth revision: users, roles or permissions have changed since then.
     #[error("revision of auth store is old")]
     AuthOldRevision,
     /// The caller lacks a required permission.
@@ -231,7 +235,7 @@ pub enum ApplyError {
     /// MemberAdd would exceed the maximum number of learners.
     #[error("too many learner members in cluster")]
     TooManyLearners,
-    /// After the membership change, the started voters would not form a quorum.
+    /// The membership change is unsafe: afterwards, too few of the voters would have started to form a quorum.
     #[error("re-configuration failed due to not enough started members")]
     NotEnoughStarted,
     /// A member's store has reached its size quota.

@@ -8,7 +8,7 @@ use super::version::Version;
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A position in the key-value history: a revision and the number of a change within that revision.
+/// A position in the key-value history: etcd's main revision and the sub-revision of one change within it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct KvRevision {
     /// Revision of the transaction.
@@ -17,7 +17,7 @@ pub struct KvRevision {
     pub sub: i64,
 }
 
-/// One version of one key.
+/// The stored record of one version of a key: the result of a single put or deletion.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct KvRecord {
     /// The key.
@@ -54,11 +54,12 @@ pub struct UserRecord {
 pub struct TokenRecord {
     /// The user that the token was issued to.
     pub user: UserName,
-    /// The user's epoch when the token was issued.
+    /// The user's credential epoch when the token was issued. The token is valid only while that epoch is unchanged; a
+    /// password change, for example, advances it.
     pub epoch: u64,
-    /// Number of times the token has been refreshed through the log.
+    /// Number of `TokenRefresh` log entries that have postponed the token's expiry.
     pub refresh_count: u64,
-    /// Log index of the last refresh, or of the login if there was none.
+    /// Log index of the token's last refresh, or of its login if it has never been refreshed.
     pub refresh_index: u64,
 }
 
@@ -67,14 +68,15 @@ pub struct TokenRecord {
 pub struct LeaseRecord {
     /// Time to live in seconds.
     pub ttl: i64,
-    /// Remaining seconds at the last checkpoint, or 0 if there has been no checkpoint since the last renewal.
+    /// Remaining TTL in seconds as of the last lease checkpoint, or 0 if there has been no checkpoint since the last
+    /// renewal.
     pub remaining_ttl: i64,
-    /// Log index of the last renewal, or of the grant.
+    /// Log index of the lease's last renewal, or of its grant if it has never been renewed.
     pub renewed_index: u64,
 }
 
-/// The stored record of a current or removed member. The id of a removed member is never reused. An id that has alarms
-/// but was never a member is recorded as removed.
+/// The stored record of a current or removed member. The id of a removed member is never reused. If an alarm is raised
+/// for an id that was never a member, that id gets a record too, with the role `Removed`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MemberRecord {
     /// Name of the member; empty until the member has started.
@@ -122,7 +124,8 @@ pub enum MemberRole {
     Removed,
 }
 
-/// Fixed-size metadata of the state, which changes with every entry.
+/// Fixed-size metadata of the replicated state, such as the applied index and the revisions. It changes with every
+/// applied log entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Meta {
     /// Last applied log index.
@@ -137,25 +140,26 @@ pub struct Meta {
     pub auth_enabled: bool,
     /// The auth revision that clients see, as in etcd; 1 for a new store.
     pub auth_revision: u64,
-    /// Counter of auth changes. Unlike the auth revision, it also counts AuthEnable and is never shown to clients.
+    /// Internal counter of auth changes, never shown to clients. It increases whenever the auth revision does, and also
+    /// on AuthEnable.
     pub generation: u64,
-    /// Lower bound of every user's epoch: the auth revision after the last AuthDisable or the last restore from a
-    /// backup.
+    /// Auth revision below which no user's credentials are valid. It is set to the current auth revision by AuthDisable
+    /// and by a restore from a backup.
     pub epoch_floor: u64,
-    /// Running hash over every applied entry and its outcome. It is equal on all members at the same index.
+    /// Running hash over every applied log entry and its outcome. It is equal on all members at the same applied index.
     pub digest: u64,
     /// The cluster version: the version of Gatehouse that all members support.
     pub version: Version,
 }
 
 impl Meta {
-    /// Amount added to the auth revision and the epochs when a backup is restored. It exceeds any realistic number of
-    /// auth changes made after the backup.
+    /// Amount added to the auth revision when a backup is restored, to invalidate all earlier credentials. It exceeds
+    /// any realistic number of auth changes that the original cluster made after the backup.
     const RESTORE_REVISION_BUMP: u64 = 1 << 32;
 
-    /// Returns the initial metadata of a cluster that is restored from a backup. All credentials are invalidated: those
-    /// issued after the backup must not become valid again, and older ones may have been revoked by changes that the
-    /// backup lacks.
+    /// Returns the initial metadata of a cluster that is restored from a backup. All existing credentials become
+    /// invalid. Those issued after the backup was taken must not work in the restored cluster, and older ones may have
+    /// been revoked by changes that the backup lacks.
     pub(crate) fn restored(self) -> Meta {
         let auth_revision = self
             .auth_revision
@@ -188,15 +192,16 @@ impl Default for Meta {
     }
 }
 
-/// The whole replicated state in its stored form, without the values of keys. `State::restore` derives everything else
-/// from it.
+/// The whole replicated state as the records that the store persists, without the values of keys. `State::restore`
+/// builds the in-memory state from it.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Image {
     /// Applied index, revisions and other metadata.
     pub meta: Meta,
     /// Users by name.
     pub users: BTreeMap<UserName, UserRecord>,
-    /// Permissions of the roles, by row name. A small role has a single row, named after the role.
+    /// Permissions of the roles, by the name of the database row that holds them. A small role has a single row, named
+    /// after the role; a large role is split over several rows.
     pub roles: BTreeMap<RoleName, Vec<Permission>>,
     /// Live simple tokens.
     pub tokens: BTreeMap<TokenKey, TokenRecord>,
@@ -206,6 +211,6 @@ pub struct Image {
     pub members: BTreeMap<u64, MemberRecord>,
     /// Every version of every key since the last compaction; values are left empty.
     pub history: BTreeMap<KvRevision, KvRecord>,
-    /// State of the v2 API, including values.
+    /// State of the v2 API. Unlike the v3 keys, v2 keys are included with their values.
     pub v2: v2::Image,
 }

@@ -1,11 +1,12 @@
-//! The interface through which the state machine reads values, which it does not keep in memory, and the errors of such
-//! reads.
+//! The interface through which the state machine reads the values of keys, and its errors. The state machine keeps only
+//! keys and their metadata in memory.
 
 use super::outcome::ApplyError;
 use super::record::KvRevision;
 use bytes::Bytes;
 
-/// Source of the values of keys: the store, including the writes of the batch that is being applied.
+/// Source from which the state machine reads the values of keys. It must also serve values written by log entries that
+/// are applied but not yet on disk.
 pub trait Values {
     /// Returns the value that was written at revision `at`.
     ///

@@ -1,9 +1,10 @@
-//! The commit counter: the number of durable transactions, recorded outside the store. It lets a member detect that its
-//! store has rolled back, either because the latest commit is corrupt and redb fell back to the previous one, or
-//! because an operator restored an older copy of the file.
+//! The commit counter: the number of the store's latest durable transaction, recorded in a separate file
+//! (`member.commits`). It lets a member detect that its store has rolled back, either because the latest commit is
+//! corrupt and redb fell back to the previous one, or because an operator restored an older copy of the store.
 //!
-//! A transaction's number is written to the register next to the store only once the transaction is durable. The
-//! counter therefore never runs ahead of the store. It lags by at most the commits made during its last two syncs.
+//! The file has two slots, each of which holds one copy of the counter. A transaction's number is written there only
+//! once the transaction is durable, so the counter never runs ahead of the store. It can lag behind, by at most the
+//! transactions committed during the last two syncs of the counter file.
 
 use super::{LoadedStore, StorageError};
 use crate::platform::REPLACE;
@@ -11,23 +12,25 @@ use crate::platform::{REGISTER_BYTES, Register, Slot};
 use std::io;
 use xxhash_rust::xxh3::xxh3_64;
 
-/// Magic bytes at the start of a counter slot.
+/// Magic bytes at the start of each record in the commit counter file.
 const MAGIC: [u8; 8] = *b"GHCOMMIT";
 
-/// Format version of a counter slot.
+/// Format version of the records in the commit counter file.
 const FORMAT: u32 = 1;
 
-/// Offset of the checksum in a slot, after the magic, format, store id and commit number.
+/// Offset of the checksum in a commit counter record. It follows the magic bytes, format version, store id and commit
+/// number.
 const CHECKSUM_OFFSET: usize = 28;
 
-/// Records the number of the latest durable commit outside the store, to detect a rollback.
+/// Records the number of the store's latest durable transaction in a separate file, so that a rollback of the store can
+/// be detected.
 #[derive(Debug)]
 pub(crate) struct CommitCounter {
     register: Register,
     store_id: u64,
 }
 
-/// The decoded contents of one counter slot.
+/// The decoded contents of one intact record of the commit counter file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Valid {
     store_id: u64,
@@ -40,15 +43,16 @@ enum CounterState {
     /// The counter file does not exist.
     Missing,
     Note(Valid),
-    /// No slot is intact.
+    /// Neither of the two records in the counter file is intact.
     Damaged,
-    /// A slot has this format version, which is newer than the supported one.
+    /// A record in the counter file has this format version, which is newer than the supported one.
     NewerFormat(u32),
 }
 
 impl CommitCounter {
-    /// Checks the store against the counter, then updates the counter. Call this after the writes made while opening
-    /// the store are durable, and before a new store gets its final name.
+    /// Checks that the store has not lost any transaction that the counter file (`register`) records, then updates the
+    /// counter. Call this after the writes made while opening the store are durable, and before a newly created store
+    /// file is renamed to its final name.
     ///
     /// # Errors
     /// Returns [`StorageError::LostCommits`], [`StorageError::LostStore`], [`StorageError::Uncounted`],
@@ -123,7 +127,8 @@ fn decode(slot: &Slot) -> CounterState {
     })
 }
 
-/// Decodes both slots and returns the one with the higher commit number. A torn or corrupt slot is ignored.
+/// Decodes the two records (slots) of the counter file and returns the one with the higher commit number. A torn or
+/// corrupt record is ignored.
 fn decode_slots(slots: Option<[Slot; 2]>) -> CounterState {
     let Some([first, second]) = slots else {
         return CounterState::Missing;

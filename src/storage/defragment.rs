@@ -1,6 +1,6 @@
-//! Defragmentation: copies the store into a new file. Deletion and compaction leave free pages that only new rows can
-//! reuse, and the copy has none. Large values at the end of the blob file move into earlier gaps, so that the file can
-//! be truncated.
+//! Defragmentation: copies the store into a new file. Deletion and compaction leave free pages in the old file, which
+//! only new rows can reuse; the copy has no free pages. In the file of large values (the blob file), values near the
+//! end move into earlier gaps, so that this file can be truncated.
 
 use super::blobs::{BlobChange, BlobPacker};
 use super::panic_guard::{PanicGuard, StoreHealth};
@@ -14,15 +14,15 @@ use std::sync::{Arc, PoisonError};
 /// A defragmented copy of the store, ready to replace the original.
 pub(crate) struct DefragmentedStore {
     store_file: StoreFile,
-    /// The blob moves that the copy depends on.
+    /// The relocations of large values within the blob file. The rows of the copy refer to the new locations.
     blobs: BlobChange,
 }
 
 impl Storage {
     /// Copies all rows into the empty `backend`, verifying each one, and syncs the copy.
     ///
-    /// The copy has the same transaction number, so the write-ahead log (journal) matches both stores as long as
-    /// nothing is written before [`Storage::switch_to`].
+    /// The copy has the same transaction number as the original. The write-ahead log (journal) is therefore valid for
+    /// both, as long as nothing is written before [`Storage::switch_to`].
     ///
     /// # Errors
     /// May return any [`StorageError`]. The original store remains usable, except after [`StorageError::Corrupt`].
@@ -79,12 +79,13 @@ impl Storage {
         drop(old);
     }
 
-    /// Returns whether much of the blob file is free space.
+    /// Returns whether much of the file of large values (the blob file) is free space.
     pub(crate) fn has_large_gaps(&self) -> bool {
         self.shared.blobs.has_large_gaps()
     }
 
-    /// Truncates the free space at the end of the blob file, except for blobs that readers still use.
+    /// Shortens the file of large values (the blob file) by the free space at its end. Space that open readers still
+    /// use is kept.
     ///
     /// # Errors
     /// Returns [`StorageError::Failed`] on a disk error.

@@ -7,23 +7,23 @@ use std::io;
 /// An error from opening, reading or writing the store.
 #[derive(Debug, thiserror::Error)]
 pub enum StorageError {
-    /// The store has a format from before the first release.
+    /// The store's format version is too old: it predates the first release.
     #[error(
         "the store has format {found}, which only versions before the first release wrote; this version reads format \
          {known}: {REPLACE}"
     )]
     OlderFormat {
-        /// Format of the store.
+        /// Format version of the store.
         found: u32,
-        /// The format that this version reads.
+        /// The format version that this server reads.
         known: u32,
     },
     /// The store has a newer format than this version supports.
     #[error("the store has format {found}; this version reads formats up to {known}")]
     NewerFormat {
-        /// Format of the store.
+        /// Format version of the store.
         found: u32,
-        /// The newest format that this version reads.
+        /// The newest format version that this server reads.
         known: u32,
     },
     /// The store has a newer format than this version supports, and records which server version wrote it.
@@ -33,15 +33,15 @@ pub enum StorageError {
         Version::CURRENT
     )]
     NewerVersion {
-        /// Format of the store.
+        /// Format version of the store.
         found: u32,
-        /// The newest format that this version reads.
+        /// The newest format version that this server reads.
         known: u32,
         /// The server version that wrote the store.
         writer: Version,
     },
-    /// The store is new and cannot be initialised yet, because the cluster id is unknown or the first-start check has
-    /// not passed.
+    /// The store is new and cannot be initialised yet. Either the cluster id is unknown, or the peers have not yet
+    /// confirmed that this member has never run before.
     #[error("the store is new and is not assigned to a cluster member yet")]
     Unclaimed,
     /// The store belongs to another cluster.
@@ -66,7 +66,7 @@ pub enum StorageError {
         /// Member id from the configuration.
         expected: u64,
     },
-    /// The store lacks commits that the commit counter records as durable.
+    /// The store has rolled back: it lacks transactions that the separate commit counter file records as durable.
     #[error(
         "the store has lost {missing} commits: it holds {found}, but {noted} were durable. The store or its \
          journal is damaged, missing, or an older copy. This member has lost acknowledged writes and must not \
@@ -130,7 +130,7 @@ pub enum StorageError {
         /// Description of the corruption.
         what: String,
     },
-    /// A snapshot row that was to be staged has an invalid key, checksum or encoding.
+    /// A row of a received snapshot has an invalid key, checksum or encoding.
     #[error("the snapshot contains an invalid row")]
     NotARow,
     /// The disk or redb reported an error.

@@ -23,19 +23,20 @@ use redb::{
 };
 use std::collections::BTreeMap;
 
-/// The expected owner of a store, and the initial contents for a new one.
+/// The cluster and member that a store is expected to belong to, and the initial contents to write if the store is new.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct StoreIdentity<'a> {
-    /// Cluster id, or 0 for a member that joined an existing cluster and takes the id from its store.
+    /// Cluster id, or 0 for a member that joined an existing cluster and so reads the id from its store.
     pub(crate) cluster_id: u64,
     /// Member id.
     pub(crate) member_id: u64,
-    /// The founding members by id. They are written to a new store; afterwards the stored membership applies.
+    /// The cluster's initial members, by id. They are written to a new store. An existing store uses its stored
+    /// membership instead.
     pub(crate) members: &'a [(u64, MemberRecord)],
     /// The initial cluster version, written to a new store.
     pub(crate) version: Version,
-    /// Whether a new store may be created. This is false until the peers have been asked whether this member has run
-    /// before.
+    /// Whether a new store may be created. This is false until the peers have confirmed that this member has never run
+    /// before, and so has not lost an earlier store.
     pub(crate) may_create: bool,
     /// Store id to use if the store is created. It must be unique among all stores.
     pub(crate) new_store_id: u64,
@@ -58,55 +59,61 @@ pub(crate) struct LoadedStore {
     pub(crate) first_index: u64,
     /// Last index of the log, or `first_index - 1` if the log is empty.
     pub(crate) last_index: u64,
-    /// The first index and the term of each term in the log, in order. For a truncated log, the list starts with the
-    /// entry before `first_index`, as if its term began there.
+    /// Pairs of `(first log index, term)`, one for each term in the log, in order. If the log has been truncated, the
+    /// first pair describes the entry just before `first_index`, as if its term began there.
     pub(crate) terms: Vec<(u64, u64)>,
-    /// Size of the log's entries.
+    /// Approximate total size in bytes of the raft log's entries.
     pub(crate) log_size: LogSize,
     /// Unique id of the store.
     pub(crate) store_id: u64,
-    /// Number of the latest transaction.
+    /// Sequence number of the store's latest database transaction. This is not raft's commit index.
     pub(crate) commit: u64,
-    /// Number of the latest transaction that the store or its write-ahead log (journal) held before opening, which adds
-    /// one more.
+    /// Sequence number of the latest database transaction found in the store or its write-ahead log (journal) at
+    /// startup. It excludes the transaction that opening the store itself commits.
     pub(crate) recovered_commit: u64,
-    /// Whether the store is new although a used journal already existed.
+    /// Whether the store had to be created although a write-ahead log (journal) with earlier writes exists. This means
+    /// that the previous store file was lost.
     pub(crate) has_orphaned_journal: bool,
-    /// Whether this open created the store.
+    /// Whether the store did not exist and was created while opening.
     pub(crate) created: bool,
-    /// Total size in bytes of all key versions.
+    /// Total size in bytes of all stored versions of all keys.
     pub(super) kv_bytes: u64,
 }
 
-/// The store's commit position. It determines which journal matches the store and which of its records need replaying.
+/// The transaction numbers and related facts that a store records about its own progress. They determine whether a
+/// write-ahead log (journal) belongs to the store, and which of its records must be replayed.
 #[derive(Clone, Copy)]
 pub(super) struct StorePosition {
     pub(super) store_id: u64,
-    /// Number of the latest transaction, or 0 for a new store.
+    /// Sequence number of the store's latest database transaction, or 0 for a new store.
     pub(super) commit: u64,
-    /// Number of the latest transaction after which the store was synced.
+    /// Sequence number of the transaction at which the store was last synced. Each such sync starts a new generation of
+    /// the write-ahead log, which is identified by this number.
     pub(super) generation: u64,
-    /// Number of the latest transaction that the journal must have reached, or 0 if the store does not record it.
+    /// Sequence number of the transaction that the write-ahead log (journal) must at least have reached, or 0 if the
+    /// store does not record it.
     pub(super) journaled: u64,
-    /// The last blob written before the store was synced. The blob file must contain it, or it is an older copy.
+    /// The last large value written before the store was synced. If the blob file lacks this value, that file is an
+    /// outdated copy.
     pub(super) witness: Option<BlobRef>,
 }
 
 impl StorePosition {
-    /// Returns whether the store records what its journal and blob file must contain. Older server versions leave
-    /// `journaled` stale.
+    /// Returns whether the store has up-to-date records of what its write-ahead log and its blob file must contain. It
+    /// has not if it was last synced by an older server version, which does not update `journaled`.
     fn tracks_side_files(self) -> bool {
         self.journaled >= self.generation.max(1)
     }
 
-    /// Returns whether a journal that has reached transaction `newest` can belong to this store. `has_generation` is whether
-    /// the journal has a record or mark of the store's generation.
+    /// Returns whether a write-ahead log (journal) can belong to this store. `newest` is the latest transaction in that
+    /// journal. `has_generation` is whether the journal contains a record or marker of the generation that the store's
+    /// last sync started.
     pub(super) fn accepts_journal(self, has_generation: bool, newest: u64) -> bool {
         !self.tracks_side_files() || has_generation && newest >= self.journaled
     }
 }
 
-/// Checks the store's format and owner, and reads its commit position.
+/// Checks that the store has a supported format and belongs to this member, and reads its transaction numbers.
 pub(super) fn read_position(
     database: &Database,
     identity: &StoreIdentity<'_>,
@@ -153,7 +160,7 @@ pub(super) fn last_index(database: &Database) -> Result<u64, StorageError> {
 }
 
 /// Reads the whole store and checks its consistency. Values and log entries are not kept in memory. Also returns the
-/// blobs that rows refer to, without reading them.
+/// locations of all large values (blobs) that the store refers to; their contents are not read.
 pub(super) fn load(
     database: &Database,
     recovered_commit: u64,
@@ -228,8 +235,8 @@ fn check_indices(loaded: &LoadedStore) -> Result<(), StorageError> {
     }
 }
 
-/// Checks that every uncompacted revision has its changes, numbered from 0, and that none is above the current
-/// revision.
+/// Checks that the key history has no gaps. Every revision after the compacted one, up to the current one, must have
+/// changes with consecutive sub-revisions from 0. No change may be newer than the current revision.
 fn check_history(image: &Image) -> Result<(), StorageError> {
     let mut revisions = RevisionSequence::after(image.meta.compact_revision);
     let revision_keys = image.history.keys();
@@ -245,13 +252,13 @@ fn check_history(image: &Image) -> Result<(), StorageError> {
     Ok(())
 }
 
-/// Checks that a sequence of revisions has no gaps.
+/// Validator that is fed the revisions of stored key changes in order, and checks that none is missing.
 pub(super) struct RevisionSequence {
     expected: KvRevision,
 }
 
 impl RevisionSequence {
-    /// Starts a sequence at the first revision above `compacted`.
+    /// Creates a validator that expects the first revision above `compacted` next.
     pub(super) fn after(compacted: i64) -> RevisionSequence {
         // Revision 1 is the empty store and has no changes.
         let main = compacted.max(1) + 1;
@@ -260,10 +267,10 @@ impl RevisionSequence {
         }
     }
 
-    /// Advances the sequence to the change `at`.
+    /// Records that the next stored change has the revision `at`.
     ///
     /// # Errors
-    /// Returns [`StorageError::Corrupt`] if `at` leaves a gap.
+    /// Returns [`StorageError::Corrupt`] if a change is missing between the previous one and `at`.
     pub(super) fn advance(&mut self, at: KvRevision) -> Result<(), StorageError> {
         let expected = self.expected;
         let next = KvRevision {
@@ -289,10 +296,11 @@ impl RevisionSequence {
     }
 }
 
-/// Rejects a store that has an unsupported format or another owner.
+/// Rejects a store that has an unsupported format or belongs to another cluster or member.
 ///
-/// The ids derived from the flags are those of a new cluster, and change when the cluster grows or its members move.
-/// The same member is then recognised by its name or peer URL.
+/// The expected ids are computed from the command-line flags, as for a new cluster. They stop matching the stored ids
+/// when the flags are updated for added or moved members. In that case, the store is still accepted if its member has
+/// the configured name or one of the configured peer URLs.
 fn check_identity(
     store: &ReadTransaction,
     meta: &MetaTable,
@@ -381,7 +389,8 @@ fn scan_log(
     Ok((last_index, terms, size))
 }
 
-/// Returns the blobs that staged snapshot rows refer to.
+/// Returns the locations of the large values (blobs) that belong to a snapshot which is being received but is not
+/// installed yet.
 fn staged_blobs(store: &ReadTransaction) -> Result<Vec<BlobRef>, StorageError> {
     match store.open_table(KV_STAGED) {
         Err(TableError::TableDoesNotExist(_)) => Ok(Vec::new()),
@@ -389,7 +398,7 @@ fn staged_blobs(store: &ReadTransaction) -> Result<Vec<BlobRef>, StorageError> {
     }
 }
 
-/// Returns the blobs that the rows of `table` refer to. Damaged rows are skipped.
+/// Returns the locations of the large values (blobs) that the rows of `table` refer to. Damaged rows are skipped.
 pub(super) fn blobs_in<K: RowKey>(
     table: &impl ReadableTable<K, &'static [u8]>,
     checksum_table: ChecksummedTable<K>,
@@ -403,8 +412,8 @@ pub(super) fn blobs_in<K: RowKey>(
     Ok(blobs)
 }
 
-/// Reads the replicated state and the total size in bytes of its key versions. Adds the blobs that they refer to to
-/// `used`.
+/// Reads the replicated state, and the total size in bytes of all stored key versions. The locations of their large
+/// values (blobs) are appended to `used`.
 pub(super) fn stored_image(
     store: &ReadTransaction,
     used: &mut Vec<BlobRef>,
@@ -439,7 +448,8 @@ impl TableSource for WriteTransaction {
     }
 }
 
-/// Reads the replicated state without its key versions, using `meta` as its metadata.
+/// Reads the replicated state except for the history of keys. The result takes its metadata from `meta` and not from
+/// the store.
 pub(super) fn load_without_versions(
     store: &impl TableSource,
     meta: Meta,
@@ -472,7 +482,8 @@ pub(super) fn load_without_versions(
     Ok(image)
 }
 
-/// Reads the replicated state like [`stored_image`], but uses `meta` as its metadata.
+/// Reads the replicated state like [`stored_image`], but the result takes its metadata from `meta` and not from the
+/// store.
 pub(super) fn load_image(
     store: &impl TableSource,
     meta: Meta,
@@ -577,7 +588,8 @@ impl MetaTable {
         Ok(u64::from_be_bytes(self.fixed(key)?))
     }
 
-    /// Reads the reference to the witness blob, which the blob file must contain.
+    /// Reads the location of the last large value written before the store was synced. A blob file that lacks this
+    /// value is an outdated copy.
     fn witness(&self) -> Result<Option<BlobRef>, StorageError> {
         match self.0.get(BLOBS_KEY)? {
             Some(_) => Ok(split(&self.row(BLOBS_KEY)?)?.0),

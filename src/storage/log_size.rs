@@ -1,8 +1,9 @@
-//! Tracks the size of the raft log to within about a megabyte, so that a few samples suffice for any log.
+//! Tracks the size of the raft log to within about a megabyte. It keeps one sample per megabyte instead of the size of
+//! every entry, so it needs little memory.
 
 use std::collections::VecDeque;
 
-/// Minimum number of log bytes between two samples.
+/// Minimum growth of the raft log, in bytes, before its cumulative size is sampled again.
 const SAMPLE_BYTES: u64 = 1 << 20;
 
 /// Approximate size of the raft log in bytes, tracked with one sample per megabyte.
@@ -12,7 +13,7 @@ pub(crate) struct LogSize {
     total: u64,
     /// Bytes of the entries that have been truncated.
     truncated: u64,
-    /// Pairs of a log index and the value of `total` at that index.
+    /// Samples of the cumulative log size: pairs of a log index and the value of `total` at that index.
     samples: VecDeque<(u64, u64)>,
 }
 
@@ -22,7 +23,8 @@ impl LogSize {
         self.total - self.truncated
     }
 
-    /// Counts an entry of `bytes` bytes, which replaces any entries from `index` on.
+    /// Accounts for a new log entry of `bytes` bytes at `index`. Any existing entries from `index` on are treated as
+    /// overwritten.
     pub(crate) fn add(&mut self, index: u64, bytes: usize) {
         while self
             .samples
@@ -51,8 +53,8 @@ impl LogSize {
         }
     }
 
-    /// Returns the first index to keep so that at most `bytes` remain, or 0 if the log is small enough or no sample
-    /// qualifies.
+    /// Returns the first log index to keep so that at most `bytes` bytes of log remain after truncation. Returns 0 if
+    /// the log is already small enough, or if no sampled index would make it so.
     pub(crate) fn first_within(&self, bytes: u64) -> u64 {
         if self.bytes() <= bytes {
             return 0;

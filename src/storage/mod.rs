@@ -3,8 +3,8 @@
 //! write-ahead log (the journal) holds what must be durable immediately, and a third file (the blob file) holds large
 //! values.
 //!
-//! This module knows nothing of raft's rules, time or the network, and never awaits the disk. After a durable commit,
-//! the caller must await the disk's barrier before it acknowledges anything.
+//! This module knows nothing of raft's rules, time or the network, and never waits for the disk. After committing a
+//! transaction that must be durable, the caller must await the disk sync (`barrier`) before it acknowledges anything.
 
 mod blobs;
 mod commit_counter;
@@ -56,7 +56,8 @@ use transaction::SharedWriteState;
 /// Handle to a member's open store. Clones refer to the same store.
 #[derive(Clone)]
 pub(crate) struct Storage {
-    /// Syncs the blob file on drop. It is the first field, so that it is dropped before the database.
+    /// Guard that syncs the file of large values (the blob file) when it is dropped. It is the first field, so that it
+    /// is dropped before the database.
     _close_guard: Arc<BlobCloseGuard>,
     /// The open database file. Defragmentation replaces it.
     store_file: Arc<Mutex<Arc<StoreFile>>>,
@@ -67,8 +68,8 @@ pub(crate) struct Storage {
 }
 
 impl Storage {
-    /// Opens the store, replays the journal and loads the state without its values. A new store is initialised with
-    /// `identity`. The writes made while opening are durable after the disk's next barrier.
+    /// Opens the store, replays the write-ahead log (`journal`) and loads the state without the values of keys. A new
+    /// store is initialised with `identity`. The writes made while opening become durable only with the next disk sync.
     ///
     /// Every page and row is verified, so this takes as long as reading the whole file.
     ///
@@ -222,18 +223,20 @@ impl Storage {
         Ok(entries)
     }
 
-    /// Waits until a [`Reader`] reports a failure, which [`Storage::take_failure`] then returns.
+    /// Waits until a [`Reader`] reports that it failed to read the store. [`Storage::take_failure`] then returns that
+    /// error.
     pub(crate) async fn failed(&self) {
         self.health.failed().await;
     }
 
-    /// Takes the failure that a [`Reader`] has reported since the last call. The member must then stop, because the
-    /// failure would recur.
+    /// Returns and clears the read error that a [`Reader`] has reported since the last call, if any. After such an
+    /// error the member must stop, because the error would recur.
     pub(crate) fn take_failure(&self) -> Option<StorageError> {
         self.health.take_failure()
     }
 
-    /// Reads the replicated state from the store, excluding changes that are still in the write buffer.
+    /// Reads the replicated state from the database file. Changes that are still in the in-memory write buffer are not
+    /// included.
     ///
     /// # Errors
     /// Returns a [`StorageError`] if the store cannot be read.
@@ -245,12 +248,12 @@ impl Storage {
         self.health.guard(read)
     }
 
-    /// Returns the total size in bytes of all key versions. It may be a slight underestimate.
+    /// Returns the total size in bytes of all stored versions of all keys. It may be a slight underestimate.
     pub(crate) fn kv_bytes(&self) -> u64 {
         self.shared.kv_bytes.load(Ordering::Relaxed)
     }
 
-    /// Returns the combined size in bytes of the database file and the blob file.
+    /// Returns the combined size in bytes of the database file and the file of large values (the blob file).
     pub(crate) fn size_bytes(&self) -> u64 {
         self.store_file().size_bytes() + self.shared.blobs.size_bytes()
     }

@@ -1,4 +1,4 @@
-//! Contains panics from redb. A damaged page can trip redb's assertions in reads, commits and drops. The member treats
+//! Catches panics from redb. A damaged page can trip redb's assertions in reads, commits and drops. The member treats
 //! such a panic as corruption of its store.
 
 use super::StorageError;
@@ -8,8 +8,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use tokio::sync::Notify;
 
-/// Failure state of the store: whether it is poisoned, and any error that a reader has reported. Clones share the
-/// state.
+/// Failure state of the store: whether it is poisoned (unusable, for example after a panic in redb), and any read error
+/// that has been reported. Clones share the state.
 #[derive(Clone, Debug, Default)]
 pub(super) struct StoreHealth(Arc<StoreHealthInner>);
 
@@ -56,18 +56,18 @@ impl StoreHealth {
         self.0.poisoned.load(Ordering::Acquire)
     }
 
-    /// Reports a reader's `failure` to the task that can stop the member. Only the first failure is kept.
+    /// Reports a failed read of the store to the task that can stop the member. Only the first failure is kept.
     pub(super) fn report(&self, failure: StorageError) {
         self.failure().get_or_insert(failure);
         self.0.reported.notify_one();
     }
 
-    /// Takes the failure that a reader has reported since the last call.
+    /// Removes and returns the read error that has been reported since the last call, if there is one.
     pub(super) fn take_failure(&self) -> Option<StorageError> {
         self.failure().take()
     }
 
-    /// Waits until a reader reports a failure.
+    /// Waits until a failed read of the store is reported.
     pub(super) async fn failed(&self) {
         self.0.reported.notified().await;
     }

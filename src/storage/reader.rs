@@ -1,4 +1,4 @@
-//! Point-in-time access to the values of key versions, for reads and for apply.
+//! Point-in-time access to the values of key versions, for client reads and for applying log entries.
 
 use super::blobs::BlobReader;
 use super::panic_guard::{PanicGuard, StoreHealth};
@@ -13,17 +13,18 @@ use redb::{ReadOnlyTable, ReadableDatabase as _, ReadableTable};
 use std::fmt;
 use std::sync::Arc;
 
-/// The `kv` table and its blobs, as of one read transaction.
+/// Read-only snapshot of the `kv` table and of the large values that it refers to, as of one redb read transaction.
 pub(super) struct KvTableView {
     rows: PanicGuard<ReadOnlyTable<(i64, i64), &'static [u8]>>,
     blobs: BlobReader,
-    /// Keeps the database open, because closing it would end the transaction. Declared last, so that it is dropped
-    /// last.
+    /// Keeps the database open, because closing it would end the read transaction. The field is declared last, so that
+    /// it is dropped last.
     _store_file: Arc<StoreFile>,
 }
 
 impl KvTableView {
-    /// Opens the table as of the latest commit. `blobs` must have been obtained before this call.
+    /// Opens the `kv` table as of the latest store transaction. Obtain `blobs` before this call, so that the large
+    /// values which the table refers to are not overwritten.
     pub(super) fn open(
         store_file: Arc<StoreFile>,
         blobs: BlobReader,
@@ -37,10 +38,10 @@ impl KvTableView {
     }
 }
 
-/// Reads the values of key versions as of one applied index. Entries applied later are not visible.
+/// Reads the values of key versions as of one applied index. The effects of log entries applied later are not visible.
 pub struct Reader {
     stored: Arc<KvTableView>,
-    /// Key versions that were applied after the transaction of `stored` and are still in the write buffer.
+    /// Key versions that are still in the write buffer. They are newer than the table snapshot in `stored`.
     buffered: OrdMap<KvRevision, KvRecord>,
     health: StoreHealth,
 }
@@ -59,8 +60,8 @@ impl Reader {
     }
 }
 
-/// Soft limit on the rows scanned by one call of `changes`. The revision that reaches the limit is still read
-/// completely.
+/// Soft limit on the number of rows that one call of `changes` scans. The revision during which the limit is reached is
+/// still read completely.
 const ROWS_SOFT_MAX: usize = 1000;
 
 /// Soft limit on the bytes returned by one call of `changes`.
@@ -132,7 +133,7 @@ struct KvChangeBatch<F> {
     wanted: F,
     rows: usize,
     bytes: usize,
-    /// Main revision of the last change scanned.
+    /// Main revision (without the sub revision) of the last change that was scanned.
     current: i64,
 }
 
@@ -147,8 +148,8 @@ impl<F: Fn(&[u8]) -> bool> KvChangeBatch<F> {
         }
     }
 
-    /// Adds the change at `at` if `record` returns it. Returns `false`, and adds nothing, if the batch is full and `at`
-    /// starts a new revision.
+    /// Calls `record` with the key filter to load the change at revision `at`, and adds the change if its key passes
+    /// the filter. Returns `false`, and adds nothing, if the batch is full and `at` starts a new revision.
     fn try_add(
         &mut self,
         at: KvRevision,
@@ -185,7 +186,7 @@ impl fmt::Debug for Reader {
     }
 }
 
-/// Reads the value of the key version `at`, which must exist.
+/// Reads the value that was written at revision `at`. The table must have a row for that revision.
 fn value_in(
     table: &impl ReadableTable<(i64, i64), &'static [u8]>,
     blobs: &BlobReader,

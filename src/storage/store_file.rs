@@ -7,7 +7,8 @@ use redb::{Database, StorageBackend};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// An open redb database with its file size. Readers keep it open even after defragmentation has replaced it.
+/// An open redb database, together with the size of its file. Reads that are in progress keep the file open even after
+/// defragmentation has replaced it.
 pub(super) struct StoreFile {
     pub(super) database: PanicGuard<Database>,
     size: Arc<AtomicU64>,

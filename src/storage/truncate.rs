@@ -6,8 +6,8 @@ use super::{StorageError, WriteTables};
 use std::ops::Range;
 
 impl WriteTables<'_> {
-    /// Removes the entries in `indices` from the start of the log. `term` is the term of the last removed entry. It is
-    /// stored because raft compares it with the leader's term for the entry before the first.
+    /// Removes the entries in `indices` from the start of the raft log. `term` is the term of the last removed entry.
+    /// That term is stored because raft still needs it to check that the log matches the leader's.
     ///
     /// # Errors
     /// Returns [`StorageError::Failed`] on a disk error.

@@ -3,7 +3,7 @@
 use crate::pb::authpb;
 use crate::state::{Permission, PermissionKind, RawRange};
 
-/// Converts a permission from protobuf. An unknown kind is preserved, because etcd stores it.
+/// Converts a permission from protobuf. An unknown permission type is preserved, because etcd stores it too.
 pub(crate) fn permission_from_pb(permission: authpb::Permission) -> Permission {
     Permission {
         kind: match authpb::permission::Type::try_from(permission.perm_type) {

@@ -16,10 +16,10 @@ pub(crate) enum MalformedRequest {
     /// The sort order or sort target is unknown.
     #[error("unknown sort option")]
     SortOption,
-    /// The relation of a comparison is unknown.
+    /// The operator (`result` field) of a transaction's `Compare` is unknown.
     #[error("unknown relation {0} of a comparison")]
     CompareResult(i32),
-    /// The target field of a comparison is unknown.
+    /// The `target` field of a transaction's `Compare` is unknown.
     #[error("unknown target {0} of a comparison")]
     CompareTarget(i32),
 }
@@ -203,8 +203,9 @@ fn op_to_pb(op: &TxnOp) -> pb::RequestOp {
     }
 }
 
-/// Converts a comparison from protobuf. The target selects the field. An operand that is missing or belongs to another
-/// field counts as zero or empty (etcd's `server/etcdserver/txn/txn.go`, `applyCompare`).
+/// Converts a transaction's `Compare` from protobuf. Its `target` selects the field of the key that is compared. If the
+/// operand is missing or is meant for another field, it counts as zero or empty (etcd's `server/etcdserver/txn/txn.go`,
+/// `applyCompare`).
 fn compare_from_pb(compare: pb::Compare) -> Result<Compare, MalformedRequest> {
     let target = CompareTarget::try_from(compare.target)
         .map_err(|_| MalformedRequest::CompareTarget(compare.target))?;

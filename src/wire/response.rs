@@ -97,7 +97,7 @@ impl TxnRevisionTracker {
     }
 }
 
-/// Whether the operation with this response changed any key.
+/// Returns whether the transaction operation that produced `response` changed any key.
 fn changed_keys(response: &TxnOpResponse) -> bool {
     match response {
         TxnOpResponse::Range(_) => false,

@@ -9,13 +9,13 @@ use gatehouse::state::{CALLS, CallerClass};
 use std::collections::BTreeMap;
 use tonic::{Code, Status};
 
-/// Id of the lease that is attached to a key in alice's range.
+/// Id of the test's lease, which is attached to a key that the user `alice` may read and write.
 const LEASE: i64 = 7;
 
 /// Member id that does not exist in the cluster.
 const NO_MEMBER: u64 = 1;
 
-/// Errors that come from the access check, as opposed to the call itself.
+/// Errors that come from the authentication and permission checks, as opposed to executing the call.
 const ACCESS_ERRORS: [(Code, &str); 3] = [
     (Code::InvalidArgument, "etcdserver: user name is empty"),
     (Code::Unauthenticated, "etcdserver: invalid auth token"),
@@ -66,7 +66,8 @@ fn access_error(response: Result<(), Status>) -> Option<String> {
         .then_some(message)
 }
 
-/// Creates the users `root`, `alice`, who may read and write every key under `a/`, and `bob`, who has no permissions.
+/// Creates three users: the administrator `root`; `alice`, who may read and write every key under `a/`; and `bob`, who
+/// has no permissions.
 async fn set_up(anonymous: &Client) {
     for name in ["root", "alice", "bob"] {
         let user = pb::AuthUserAddRequest {
@@ -124,8 +125,9 @@ async fn client_for(anonymous: &Client, caller: CallerClass) -> Client {
     }
 }
 
-/// Sends the RPC named `call`. Any key or user name that is read belongs to alice. Requests that change users, roles or
-/// members are built to fail, so that a caller who passes the access check changes nothing.
+/// Sends the RPC named `call`. A request that reads a key or a user reads one of alice's keys or the user `alice`.
+/// Requests that change users, roles or members are built to fail, so that a caller who passes the access check changes
+/// nothing.
 async fn send_call(client: &Client, call: &str, peer: &str) -> Result<(), Status> {
     match call {
         "Range" | "RangeStream" | "Put" | "DeleteRange" | "Txn" | "Compact" | "Watch" => {

@@ -17,7 +17,8 @@ const ROUNDS: usize = 5;
 /// Number of concurrent clients that run the workload as alice.
 const WORKERS: usize = 4;
 
-/// Calls per client in one run of the workload. In total, 2,400 calls run concurrently with auth changes.
+/// Number of calls per client in one run of the workload. Over all rounds and clients, 2,400 calls run concurrently
+/// with auth changes.
 const CALLS: usize = 120;
 
 #[test]
@@ -72,7 +73,8 @@ async fn add_roles(address: String, round: usize, at: usize, stop: Rc<Cell<bool>
     added
 }
 
-/// Runs the workload on all of alice's clients and returns the elapsed time. Every call must succeed.
+/// Runs the workload on several concurrent clients that are logged in as `alice`, and returns the elapsed time. Every
+/// call must succeed.
 async fn time_workload(addresses: &[String]) -> Duration {
     let mut workers = JoinSet::new();
     let mut clients = Vec::new();

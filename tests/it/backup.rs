@@ -210,8 +210,8 @@ fn cluster_without_quorum_is_restored_from_one_data_directory() {
     ctl.run("get foo").assert_stdout("foo\n1\n");
 }
 
-/// With auth enabled, a member needs a quorum to verify that the caller is an administrator. With auth disabled, there
-/// is nothing to verify.
+/// With auth enabled, a member needs a quorum to verify that the caller of Snapshot is an administrator. With auth
+/// disabled, there is nothing to verify.
 #[test]
 fn member_without_quorum_serves_snapshot_only_with_auth_disabled() {
     let mut old = Cluster::start(3, &["--bcrypt-cost=4"]);

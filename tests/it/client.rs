@@ -21,7 +21,7 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 #[derive(Clone)]
 pub(crate) struct Client {
     channel: Channel,
-    /// Metadata key and value of the credential.
+    /// The gRPC metadata key under which the auth token is sent, and the token itself.
     token: Option<(&'static str, String)>,
 }
 
@@ -118,7 +118,7 @@ impl Client {
         Client::from_channel(Channel::new(address, ChannelOptions::default()))
     }
 
-    /// Creates a client on an existing channel that sends no credential.
+    /// Creates a client that uses an existing channel and sends no credential.
     pub(crate) fn from_channel(channel: Channel) -> Client {
         Client {
             channel,

@@ -159,7 +159,8 @@ pub(crate) async fn assert_has_writes(client: &Client, acknowledged: &BTreeMap<S
     }
 }
 
-/// Asserts that all members have the same keys, auth state and digest of apply results at one applied index.
+/// Asserts that all members, once they are at the same applied index, report the same hashes of their keys, their auth
+/// state and the results of all applied log entries.
 pub(crate) async fn assert_members_agree(clients: &[Client]) {
     retry(
         "waiting for all members to reach the same applied index",

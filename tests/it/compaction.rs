@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 const FLAG: &str = "--auto-compaction-retention=2s";
 const RETENTION: Duration = Duration::from_secs(2);
 
-/// Runs two rounds of writing and waiting until all but the newest revision is compacted. Returns the error of a read
-/// at a compacted revision from each round.
+/// Writes a key several times, waits until automatic compaction reaches the newest revision, and reads at a compacted
+/// revision. Does this twice, and returns the error of both reads.
 fn compacted_read_errors(address: &str) -> Vec<String> {
     let ctl = Etcdctl::anonymous(address);
     let mut newest = 1;

@@ -41,10 +41,11 @@ impl EtcdVersion {
         version
     }
 
-    /// Whether this version predates a change that shipped in `releases`, which has one entry per minor series
-    /// (`3.4.42`, `3.5.28`, `3.6.9`).
+    /// Whether this etcd version predates a change. `releases` lists the first release that has the change in each
+    /// minor series, for example `3.4.42`, `3.5.28` and `3.6.9`.
     ///
-    /// If `releases` has no entry for this version's series, the version must be older than every entry.
+    /// If this version's minor series is not listed, the result is true only if the version is older than all listed
+    /// releases.
     pub(crate) fn is_before(self, releases: &[EtcdVersion]) -> bool {
         let series = |version: EtcdVersion| (version.0[0], version.0[1]);
         let own = releases
@@ -149,7 +150,7 @@ impl EtcdCluster {
     }
 }
 
-/// Returns the command that starts member `at`, without `--initial-cluster`.
+/// Returns the command that starts the etcd member with index `at`, without `--initial-cluster`.
 fn command(directory: &Path, at: usize, client_port: u16, peer_port: u16) -> Command {
     let client = format!("http://127.0.0.1:{client_port}");
     let peer = format!("http://127.0.0.1:{peer_port}");

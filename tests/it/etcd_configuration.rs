@@ -12,7 +12,8 @@ use std::os::unix::net::UnixDatagram;
 use std::path::Path;
 use std::process::Command;
 
-/// Single member with reserved ports and a directory, which a test starts with its own command.
+/// A single member that has ports and a directory but is not started yet. The test starts it with a custom command
+/// line.
 struct StandaloneMember(Cluster);
 
 impl StandaloneMember {
@@ -115,7 +116,7 @@ fn member_starts_with_environment_variables_only() {
     );
 }
 
-/// Configuration file based on etcd's sample, with the keys of releases 3.3 to 3.6.
+/// YAML configuration file based on etcd's sample file, with the settings of etcd 3.3 to 3.6.
 const SAMPLE_CONFIG: &str = "\
 # This is the configuration file for the etcd server.
 name: 'default'

@@ -12,7 +12,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// Interval, in revisions, at which a `DataDump` samples the key history.
+/// Distance between the past revisions at which a `DataDump` reads all keys.
 const REVISION_STEP: usize = 37;
 
 /// Dump of a server's keys, leases, users and roles, as read by `root`.
@@ -48,7 +48,7 @@ impl DataDump {
         assert_eq!(self.roles, other.roles);
     }
 
-    /// Reads a dump through `root`, sampling the history from revision `oldest` on.
+    /// Reads a dump with the administrator client `root`. Past revisions are sampled from revision `oldest` on.
     async fn read(root: &Client, oldest: i64) -> DataDump {
         let everything = |revision| pb::RangeRequest {
             key: vec![0].into(),
@@ -97,8 +97,8 @@ async fn as_root(address: &str) -> Client {
     client.logged_in("root", "rootpw").await
 }
 
-/// Writes more than 20,000 keys with history, some with a lease, and compacts part of the history. Returns the
-/// compaction revision.
+/// Writes more than 20,000 keys, some with earlier versions and some with a lease, and compacts part of the history.
+/// Returns the compaction revision.
 async fn fill(client: &Client) -> i64 {
     let id = 7;
     let lease = pb::LeaseGrantRequest { id, ttl: 5000 };
@@ -251,7 +251,7 @@ fn data_survives_migration_from_etcd_and_back() {
     root.run(&old_read).assert_error(1, compacted);
 }
 
-/// Covers snapshots with a checksum trailer, and without one as found in a member's data directory.
+/// Covers both snapshots that end with a checksum and database files from a member's data directory, which have none.
 #[test]
 fn snapshots_of_etcd_3_4_and_3_6_are_restored() {
     for name in ["etcd/3.4.db", "etcd/3.6.db"] {

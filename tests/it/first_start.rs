@@ -61,7 +61,8 @@ fn member_without_data_waits_for_quorum_and_reports_it() {
         .assert_stdout("OK\n");
 }
 
-/// The peers that know the member are down when it restarts.
+/// The member restarts without its data while all its peers are down, so it cannot learn at first that it was part of
+/// the cluster.
 #[test]
 fn member_that_lost_its_data_waits_for_peers_and_then_exits() {
     let mut cluster = Cluster::start(3, &[]);
@@ -85,7 +86,8 @@ fn member_that_lost_its_data_waits_for_peers_and_then_exits() {
     first.run("get key").assert_stdout("key\nvalue\n");
 }
 
-/// An operator can cause this state by restoring files from different backups.
+/// An operator can end up with a journal that is older than the store by restoring the two files from different
+/// backups.
 #[test]
 fn journal_older_than_store_fails_startup_and_names_both_files() {
     let mut cluster = Cluster::start(1, &[]);

@@ -122,7 +122,7 @@ impl ChildWaiter<'_> {
 /// Gatehouse member that runs as a child process and can be stopped and restarted.
 pub(crate) struct Member {
     name: String,
-    /// `http` or `https`.
+    /// Scheme of the member's URLs: `http` or `https`.
     scheme: &'static str,
     client_port: u16,
     peer_port: u16,
@@ -166,7 +166,7 @@ impl Member {
         memory_bytes(self.pid(), field)
     }
 
-    /// Returns the member's log output from all its starts.
+    /// Returns everything that the member has logged, including the output from before any restarts.
     pub(crate) fn log(&self) -> String {
         fs::read_to_string(self.log_path()).unwrap_or_default()
     }
@@ -227,8 +227,8 @@ impl Member {
             .expect("the member exits on its own")
     }
 
-    /// Waits until the member has logged that it is ready `starts` times. The log spans restarts, so pass 1 after the
-    /// first start, 2 after the second, and so on.
+    /// Waits until the member's log contains the ready message `starts` times. The log is kept across restarts, so pass
+    /// 1 after the first start, 2 after the second, and so on.
     pub(crate) fn wait_until_ready(&mut self, starts: usize) {
         let child = self.child.as_mut().expect("the member is running");
         let log = self.directory.join(format!("{}.log", self.name));

@@ -77,7 +77,8 @@ fn describe<T>(response: Result<T, Status>, show: impl FnOnce(T) -> String) -> S
     }
 }
 
-/// Sends a fixed series of Lock calls and then Election calls, and returns the formatted results.
+/// Sends a fixed series of calls to the Lock service and then to the Election service, and returns the formatted
+/// results.
 async fn lock_and_election_results(address: &str) -> Vec<String> {
     let anonymous = Client::anonymous(address);
     let (alice, bob) = set_up_users(&anonymous).await;

@@ -44,7 +44,7 @@ mod etcd_configuration;
 #[cfg(not(simulated))]
 mod permissions;
 
-/// Tests of the access rule of every RPC, with every kind of caller.
+/// Tests that every RPC enforces its access rule for every kind of caller.
 #[cfg(not(simulated))]
 mod access_table;
 
@@ -176,6 +176,7 @@ mod secrets;
 #[cfg(not(simulated))]
 mod differences;
 
-/// Differential test: Gatehouse and etcd must answer random calls alike, except as `docs/differences.md` lists.
+/// Differential test: Gatehouse and etcd must give the same responses to random calls, except for the differences
+/// listed in `docs/differences.md`.
 #[cfg(not(simulated))]
 mod differential;

@@ -181,8 +181,8 @@ fn member_killed_during_defragmentation_loses_no_data() {
 
 /// Activates and deactivates a series of alarms, and returns the member ids listed in each response.
 ///
-/// Also returns whether the responses to Defragment and to MoveLeader have a header. In the MoveLeader call, the only
-/// member transfers leadership to itself.
+/// Also calls Defragment and MoveLeader, and returns whether each of these two responses has a header. The cluster has
+/// one member, so MoveLeader transfers leadership to the current leader.
 async fn alarms_and_headers(address: &str) -> (Vec<Vec<u64>>, [bool; 2]) {
     use pb::alarm_request::AlarmAction::{Activate, Deactivate, Get};
     let client = Client::anonymous(address);

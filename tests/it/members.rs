@@ -64,8 +64,8 @@ fn cluster_entry(member: &Member) -> String {
     format!("{}={}", member.name(), member.peer_url())
 }
 
-/// Adds a member with the given extra `member add` flags, starts it and waits until it is ready. Appends its entry to
-/// `list`.
+/// Adds `member` to the cluster with `etcdctl member add` and `extra_flags`, starts it, and waits until it is ready.
+/// Also appends the member to `list`, the value of `--initial-cluster`.
 fn join(etcdctl: &Etcdctl, member: &mut Member, extra_flags: &str, list: &mut String) {
     let line = format!(
         "member add {} --peer-urls={} {extra_flags}",
@@ -80,8 +80,8 @@ fn join(etcdctl: &Etcdctl, member: &mut Member, extra_flags: &str, list: &mut St
     member.wait_until_ready(1);
 }
 
-/// Retries `line` until it succeeds, and returns its output. Like etcd, Gatehouse rejects a membership change while
-/// members are joining or lagging.
+/// Retries the `etcdctl` command `line` until it succeeds, and returns its output. Retries are needed because
+/// Gatehouse, like etcd, rejects a membership change while members are joining or lagging.
 fn run_until_success(etcdctl: &Etcdctl, line: &str) -> String {
     eventually(line, || {
         let output = etcdctl.run(line);
@@ -249,8 +249,8 @@ fn member_that_joins_after_compaction_has_same_state() {
         .assert_error(1, "etcdserver: mvcc: required revision has been compacted");
 }
 
-/// The member's votes and acknowledged entries are lost with its data. Under its old identity, it could help elect a
-/// leader that lacks acknowledged writes.
+/// A member that loses its data also loses its votes and the log entries that it acknowledged. If it rejoined under its
+/// old identity, it could help elect a leader that lacks acknowledged writes.
 #[test]
 fn member_that_lost_its_data_cannot_rejoin_under_its_old_identity() {
     let mut cluster = Cluster::start(3, &["--bcrypt-cost=4"]);

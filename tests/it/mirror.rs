@@ -1,5 +1,5 @@
-//! Tests of `gatehouse mirror`, which copies keys from one cluster to another, including kills of either cluster or the
-//! mirror.
+//! Tests of `gatehouse mirror`, which copies keys from one cluster to another. Some tests kill one of the clusters or
+//! the mirror process.
 
 use crate::backup::restore_command;
 use crate::client::{Client, block_on};
@@ -44,7 +44,8 @@ impl MirrorProcess {
         fs::read_to_string(self.file("log")).unwrap()
     }
 
-    /// Waits until the mirror has compared all keys and is following new changes.
+    /// Waits until the mirror has finished its initial synchronisation of the keys and is watching the source for new
+    /// changes.
     fn wait_until_following(&self) {
         eventually("the mirror to start following the source", || {
             self.log().contains("following").then_some(())
@@ -91,7 +92,7 @@ impl Drop for MirrorProcess {
     }
 }
 
-/// Returns the key, value, version and lease of every key, except the mirror's own position keys.
+/// Returns the key, value, version and lease of every key, except for the keys in which the mirror stores its progress.
 async fn all_keys(root: &Client) -> Option<Vec<(String, String, i64, i64)>> {
     let all = pb::RangeRequest {
         key: vec![0].into(),
@@ -375,8 +376,8 @@ fn mirror_exits_on_permanent_errors() {
     );
 }
 
-/// After a mirror has run in the opposite direction, resuming the original one must not overwrite newer writes with
-/// older data.
+/// Keys are mirrored from cluster A to B, and later from B back to A. Resuming the mirror from A to B must not replace
+/// B's newer writes with older data, unless `--overwrite` is given.
 #[test]
 fn mirror_refuses_to_resume_after_reverse_mirror_without_overwrite() {
     let clusters = [(); 2].map(|()| Cluster::start(1, &[]));
@@ -405,8 +406,8 @@ fn mirror_refuses_to_resume_after_reverse_mirror_without_overwrite() {
     copy(&one, &other, &[]);
 }
 
-/// A source that is restored in place continues from the backup's revision, so it can reach the mirror's position with
-/// different changes.
+/// A source cluster that is restored from a backup continues from the backup's revision. New writes can then bring it
+/// back to the revision that the mirror last copied, but with a different history.
 #[test]
 fn mirror_detects_restored_source_whose_revision_has_caught_up() {
     let mut from = Cluster::start(1, &[]);

@@ -1,7 +1,8 @@
 //! Runs a sequence of common operator commands with `etcdctl`, and asserts their output, errors and exit codes. The
 //! clusters use JWTs or client certificates, and have one or three members.
 //!
-//! The endpoints are given as URLs, which this `etcdctl` release sends as the host name when it calls a single member.
+//! The endpoints are given as URLs. When this `etcdctl` release calls a single member, it sends the whole URL as the
+//! HTTP/2 `:authority`, which the server has to accept.
 
 use crate::certificates::{TLS_DIR, etcdctl_with_cert, tls_flags};
 use crate::etcdctl::{Etcdctl, set_up_auth_with};
@@ -55,7 +56,8 @@ fn run_with_tls(size: usize) {
     run_all_commands(&cluster, &etcdctl_with_cert(&cluster, "nameless"));
 }
 
-/// Runs every group of commands. The given runner can connect to the cluster but has no user.
+/// Runs every group of operator commands. `anonymous` is an `etcdctl` runner that can connect to the cluster but does
+/// not log in.
 fn run_all_commands(cluster: &Cluster, anonymous: &Etcdctl) {
     let (root, alice) = set_up_auth_with(anonymous);
     check_logins(anonymous, &root, &alice);

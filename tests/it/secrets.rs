@@ -25,8 +25,8 @@ fn files_with(directory: &Path, needle: &str) -> Vec<String> {
     found
 }
 
-/// Sends passwords and tokens in every kind of request that carries them. Returns the secret prefixes of the two
-/// tokens.
+/// Sends passwords and tokens in every kind of request that carries them. Returns the secret part (the random prefix)
+/// of the two tokens that it obtained, root's and alice's.
 async fn use_every_secret(client: &Client) -> [String; 2] {
     let prefix = |token: &str| token.split_once('.').unwrap().0.to_owned();
     let root_token = client.login("root", "rootpw").await.unwrap();

@@ -1,5 +1,5 @@
-//! Tests that a restarting or joining member never serves a state older than one that it or its cluster has already
-//! served.
+//! Tests that a restarting or joining member never serves stale data: its state must be at least as new as any state
+//! that the member or its cluster has already served.
 
 use crate::client::{Client, block_on, grpc_error};
 use crate::cluster::retry;
@@ -31,7 +31,8 @@ fn local_read() -> pb::RangeRequest {
     }
 }
 
-/// Starts a cluster whose last log entry enables authentication. At least the first member has applied that entry.
+/// Starts a cluster and enables authentication, so that AuthEnable is the last log entry. At least the first member has
+/// applied that entry when this function returns.
 fn cluster_with_secret() -> Cluster {
     let cluster = Cluster::start(3, &FLAGS);
     let etcdctl = Etcdctl::anonymous(&cluster.members[0].address());
@@ -63,8 +64,8 @@ async fn grpc_health(address: &str) -> ServingStatus {
         .status()
 }
 
-/// Asserts that the member reports that it is not ready, and that on every transport it blocks even the calls that need
-/// no quorum.
+/// Asserts that the member reports that it is not ready, and that it blocks calls over both gRPC and HTTP, even calls
+/// that need no quorum.
 fn assert_holds_calls(address: &str) {
     wait_until_live(address);
     let requests = [

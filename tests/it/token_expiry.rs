@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 const TTL: Duration = Duration::from_secs(1);
 
-/// Maximum number of attempts before the test concludes that the machine is too slow.
+/// Maximum number of attempts at a timing-sensitive test before it concludes that the machine is too slow.
 const ATTEMPTS_MAX: u32 = 10;
 
 const FLAGS: [&str; 3] = [
@@ -16,7 +16,8 @@ const FLAGS: [&str; 3] = [
     "--heartbeat-interval=50",
 ];
 
-/// Uses the token every tenth of its TTL for the given duration, on each member in turn.
+/// Keeps a token from expiring for `duration`. A request with the token is sent at intervals of a tenth of its TTL, to
+/// each member in turn.
 ///
 /// Returns `false` if a loaded machine stalled the test for nearly a whole TTL, which makes the attempt inconclusive.
 async fn keep_token_in_use(duration: Duration, clients: &[Client]) -> bool {
@@ -36,7 +37,8 @@ async fn keep_token_in_use(duration: Duration, clients: &[Client]) -> bool {
     true
 }
 
-/// Sends a read after every `pause` until the token is rejected, and returns the elapsed time.
+/// Sends reads, waiting for `pause` between them, until the client's token is rejected as expired. Returns the elapsed
+/// time.
 async fn wait_for_expiry(client: &Client, pause: Duration) -> Duration {
     let start = Instant::now();
     loop {

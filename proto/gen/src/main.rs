@@ -51,7 +51,8 @@ fn output_dir() -> PathBuf {
     root().join("src/pb")
 }
 
-/// Generates the expected contents of `src/pb/` by file name: the code of each package, and [`SERVICES_FILE`].
+/// Generates the expected contents of `src/pb/`, keyed by file name: the Rust code of each protobuf package, and
+/// [`SERVICES_FILE`].
 fn generate_files() -> Result<BTreeMap<String, Vec<u8>>, Box<dyn Error>> {
     let descriptors = protox::compile(PROTOS, [root().join("proto")])?;
     let folder = tempfile::tempdir()?;
@@ -88,7 +89,7 @@ fn file_header(name: &str) -> String {
     )
 }
 
-/// Reads every file in `folder` by name, except the handwritten `mod.rs`.
+/// Returns the contents of every file in `folder` except the handwritten `mod.rs`, keyed by file name.
 fn read_generated_files(folder: &Path) -> Result<BTreeMap<String, Vec<u8>>, Box<dyn Error>> {
     let mut files = BTreeMap::new();
     for entry in fs::read_dir(folder)? {

@@ -1,4 +1,5 @@
-//! Step labels, which let faults and the steps of other clients wait for a step.
+//! Tracks the progress of steps that have a label (a name in the plan), so that faults and other clients can wait for
+//! those steps.
 
 use crate::plan::Plan;
 use crate::token::Token;
@@ -6,7 +7,7 @@ use gatehouse::platform::{ValueSetter, watched};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// Progress of a labelled step.
+/// Progress of a step that has a label, which other steps or faults can wait for.
 #[derive(Clone, Debug)]
 enum StepProgress {
     NotSent,
@@ -20,7 +21,7 @@ enum StepProgress {
 pub struct Labels(Arc<BTreeMap<String, ValueSetter<StepProgress>>>);
 
 impl Labels {
-    /// Creates the labels of `plan`, with no step sent yet.
+    /// Creates the progress tracker for the labelled steps of `plan`. No step has been sent yet.
     pub fn new(plan: &Plan) -> Labels {
         let steps = plan
             .setup

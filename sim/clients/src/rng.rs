@@ -1,34 +1,35 @@
-//! Seeded random number generators, one for each purpose. With separate streams, a change in one place (one more fault,
-//! one step fewer) does not shift the random numbers used elsewhere.
+//! Seeded random number generators, one for each purpose. Because each purpose has its own sequence, a change in one
+//! place (one more fault, one step fewer) does not shift the random numbers used elsewhere.
 //!
 //! Task scheduling and network latency use the simulated runtime's own generator, which is seeded with the run's seed.
-//! Everything else that the plan leaves open is decided by these generators.
+//! All other random choices of a run come from the generators in this module.
 
 pub use crate::deprecated::rng::*;
 
-/// The purpose of a generator. Each purpose gets an independent stream from the same seed.
+/// The purpose of a random number generator. Each purpose gets an independent sequence of numbers from the same seed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RngPurpose {
     /// The timing and targets of faults.
     Faults,
     /// The choices and timing of one client. The value is the client's number.
     Client(u64),
-    /// The lengths of the delays in delay windows.
+    /// The lengths of the delays that are injected at delay windows (named points in the server's code).
     Windows,
-    /// The delays of slow links.
+    /// The message delays on slow network links.
     Links,
     /// The loss, duplication and delay of individual messages between members.
     Messages,
     /// The state of one member's disk after a crash. The value is the member's number.
     Disk(u64),
-    /// The content of one part of a generated plan. The value combines the numbers of the profile and of the part.
+    /// The content of one part of a generated plan, such as its faults. The value identifies the fuzzing profile and
+    /// the part.
     Plan(u64),
     /// The CPU speed of each member.
     Processors,
 }
 
 impl RngPurpose {
-    /// Returns the constant that distinguishes this purpose's stream from all others.
+    /// Returns the constant that is mixed into the seed, so that each purpose gets a different sequence of numbers.
     fn salt(self) -> u64 {
         match self {
             RngPurpose::Faults => 0x6661_756c_7473,

@@ -20,7 +20,8 @@ use std::time::{Duration, Instant};
 /// Number of times each history is checked. The shortest time is reported.
 const RUNS: u32 = 20;
 
-/// Time limits in milliseconds for all histories of a group, by prefix of the group's name.
+/// Time limits for checking a whole group of histories, as pairs of a prefix of the group's name and the limit in
+/// milliseconds.
 const LIMITS_MS: [(&str, f64); 2] = [("etcd-register", 15.0), ("2,000 calls", 80.0)];
 
 /// History files that are reported as one table row.
@@ -29,7 +30,7 @@ struct HistoryGroup {
     files: Vec<PathBuf>,
 }
 
-/// Results of one checker by file: whether the history is linearizable, and how long the check took.
+/// Results of one checker, keyed by history file: whether the history is linearizable, and how long the check took.
 type CheckResults = BTreeMap<PathBuf, (bool, Duration)>;
 
 #[expect(clippy::print_stdout, reason = "the benchmark prints its results")]
@@ -106,7 +107,7 @@ fn milliseconds(time: Duration) -> f64 {
     time.as_secs_f64() * 1e3
 }
 
-/// Generates histories of 50 clients and writes them to `directory`.
+/// Generates histories with 50 clients each, writes them to `directory`, and returns them in groups.
 fn generate_groups(directory: &Path) -> Result<Vec<HistoryGroup>, Box<dyn Error>> {
     let mut groups = Vec::new();
     for (what, lost, is_wrong) in [
@@ -132,7 +133,7 @@ fn generate_groups(directory: &Path) -> Result<Vec<HistoryGroup>, Box<dyn Error>
     Ok(groups)
 }
 
-/// Returns one group for each subfolder of `folder`.
+/// Returns one group of history files for each subfolder of `folder`.
 fn read_groups(folder: &Path) -> Result<Vec<HistoryGroup>, Box<dyn Error>> {
     let list = |folder: &Path| -> Result<Vec<PathBuf>, std::io::Error> {
         let entries = std::fs::read_dir(folder)?;

@@ -1,6 +1,6 @@
-//! Measures the search for an order from client observations alone. Each history has 2,000 calls from 16 clients, with
-//! up to a third of the responses lost. It is either correct or contains one successful put that should have been
-//! denied.
+//! Measures the search for a linearization of histories that contain only the clients' calls and responses. Each
+//! history has 2,000 calls from 16 clients, with up to a third of the responses lost. A history is either correct or
+//! contains one successful put that should have been denied.
 //!
 //! `cargo bench -p gatehouse-judge --bench search` prints verdicts, times and peak memory. It fails if a history stays
 //! undecided or takes too long.
@@ -14,7 +14,8 @@ use std::error::Error;
 use std::process::ExitCode;
 use std::time::Instant;
 
-/// Same budget as the checker uses for histories without member records.
+/// Limits on the search's steps and memoised states. The checker uses the same limits for histories that contain only
+/// client events.
 const BUDGET: Budget = Budget {
     steps: 30_000_000,
     states: 2_000_000,

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 const MILLION: i128 = 1_000_000;
 
-/// Offset and drift of a member's clock from `at_us` until the next adjustment.
+/// The offset and drift that a member's clock has from the time `at_us` until its next adjustment.
 #[derive(Clone, Copy, Debug, Default)]
 struct ClockAdjustment {
     at_us: u64,

@@ -5,7 +5,8 @@
 
 use std::collections::BTreeMap;
 
-/// Number of slots that the vector may have beyond twice the number of values.
+/// Extra length allowed for the dense vector. The vector may grow to twice the number of stored values plus this
+/// constant.
 const SLACK: u64 = 1024;
 
 /// An ordered map with `u64` keys, optimised for consecutive keys.
@@ -13,7 +14,7 @@ const SLACK: u64 = 1024;
 pub(crate) struct DenseMap<T> {
     /// Values indexed by key, for keys below the vector's length.
     dense: Vec<Option<T>>,
-    /// Values of all larger keys.
+    /// Values whose keys are too large for the vector `dense`.
     sparse: BTreeMap<u64, T>,
     /// Total number of values.
     count: u64,
@@ -84,7 +85,7 @@ impl<T> DenseMap<T> {
         (slot < self.dense.len()).then_some(slot)
     }
 
-    /// Grows the vector to cover the key `number`, unless that would leave it mostly empty.
+    /// Grows the dense vector so that `number` is a valid index, unless the vector would then be mostly empty.
     fn grow_to(&mut self, number: u64) {
         let Some(length) = usize::try_from(number).ok().and_then(|n| n.checked_add(1)) else {
             return;

@@ -22,10 +22,12 @@ const VALIDATION_ERRORS: [&str; 6] = [
     "request is too large",
 ];
 
-/// Error that a learner returns. The member status check verifies that the member was a learner.
+/// Error that a learner returns for a request that it does not serve. The checker verifies separately that the member
+/// was a learner.
 pub(crate) const LEARNER: &str = "rpc not supported for learner";
 
-/// Errors for a client whose key is missing from a lock or election queue. The queue check verifies them.
+/// Errors for a client whose key is missing from the queue of a lock or election. The checker verifies these errors
+/// separately.
 const QUEUE_ERRORS: [&str; 2] = [SESSION_EXPIRED, NOT_LEADER];
 
 /// Error for a lock or election waiter whose key has been deleted.

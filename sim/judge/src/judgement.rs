@@ -1,5 +1,5 @@
-//! Entry points of the checker. A history is checked against the members' records if it has any, and otherwise from the
-//! clients' observations alone.
+//! Entry points of the checker. If a history contains events recorded by the members, such as applied log entries, the
+//! clients' responses are checked against those events. Otherwise they are checked on their own.
 
 use crate::checker::{ParsedHistory, Staleness};
 use crate::record::{Failure, History};
@@ -7,12 +7,12 @@ use crate::search;
 use crate::v2;
 use crate::verdict::{Verdict, VerdictKind};
 
-/// Result of checking a run: the verdict and measurements.
+/// Result of checking a run: the verdict, and how long revoked access remained usable.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Judgement {
     /// Verdict on the run.
     pub verdict: Verdict,
-    /// Time that revocations took to reach every member.
+    /// Time that revocations of permissions and tokens took to reach every member.
     pub staleness: Staleness,
 }
 
@@ -24,15 +24,17 @@ pub fn verdict_of(history: &History) -> Verdict {
     assess(history).verdict
 }
 
-/// Checks a run and measures its staleness.
+/// Checks a run, and measures how long revocations of permissions and tokens took to reach every member.
 ///
-/// A history without member records is checked by the [search](crate::search) alone. For other histories, the search
-/// adds explanations to violations and cross-checks a sample of those that pass.
+/// A history that contains only client events is checked by a [search](crate::search) for a linearization. A history
+/// that also contains the members' events is checked against those events. In that case, the search explains
+/// violations, and cross-checks a sample of the histories that pass.
 pub fn assess(history: &History) -> Judgement {
     with_run_failure(history, with_v2(history, examine_v3))
 }
 
-/// Checks the v2 calls separately, and all other events with `examine`. A v3 violation takes precedence.
+/// Checks the calls of etcd's v2 API separately, and all other events with `examine`. If both checks fail, a violation
+/// found by `examine` is the one reported.
 fn with_v2(history: &History, examine: fn(&History) -> Judgement) -> Judgement {
     let Some(split) = v2::split(history) else {
         return examine(history);
@@ -52,7 +54,8 @@ fn with_v2(history: &History, examine: fn(&History) -> Judgement) -> Judgement {
     }
 }
 
-/// Applies the failure that the run itself recorded, if any. A violation found by the checker takes precedence.
+/// Replaces the verdict with the failure recorded at the end of the history, such as `Stuck`, if there is one. A
+/// violation found by the checker is never replaced.
 fn with_run_failure(history: &History, judgement: Judgement) -> Judgement {
     match history.end() {
         Some(Err(failure)) if judgement.verdict.kind != VerdictKind::Violation => Judgement {
@@ -84,8 +87,8 @@ fn examine_v3(history: &History) -> Judgement {
     }
 }
 
-/// Checks a run like [`assess`], but skips the cross-check by the [search](crate::search), which takes longer than all
-/// other checks together.
+/// Checks a run like [`assess`], but does not cross-check the verdict with a [search](crate::search) for a
+/// linearization. That search takes longer than all other checks together.
 pub fn assess_briefly(history: &History) -> Judgement {
     with_run_failure(history, with_v2(history, examine_v3_briefly))
 }

@@ -42,7 +42,8 @@ impl Rng {
     }
 }
 
-/// Selects the size of a slow test: `many` if `GATEHOUSE_THOROUGH` is set, as in the nightly run, and `few` otherwise.
+/// Selects the size of a slow test. Returns `many` if the environment variable `GATEHOUSE_THOROUGH` is set, as in the
+/// nightly run, and `few` otherwise.
 #[cfg(test)]
 pub(crate) fn thorough<T>(few: T, many: T) -> T {
     if std::env::var_os("GATEHOUSE_THOROUGH").is_some() {

@@ -32,8 +32,8 @@ pub(crate) fn replies_match(op: &Op, actual: &Reply, expected: &Reply) -> bool {
     }
 }
 
-/// Whether two lease TTLs match. The minimum TTL depends on the members' configuration, so a member may grant more than
-/// was requested.
+/// Whether the granted lease TTL `actual` is consistent with `expected`. A member may grant more than was requested,
+/// because its configuration sets a minimum TTL.
 fn is_same_ttl(actual: Option<i64>, expected: Option<i64>) -> bool {
     match (actual, expected) {
         (Some(actual), Some(expected)) if expected > 0 => actual >= expected,

@@ -1,7 +1,7 @@
 //! Interned, reference-counted strings.
 //!
-//! Names, kinds, decisions and keys recur in almost every event of a history. Equal short strings therefore share one
-//! allocation, and a clone only increments a count.
+//! The same names and keys, and words such as event kinds, recur in almost every event of a history. Equal short
+//! strings therefore share one allocation, and a clone only increments a reference count.
 
 use arcstr::ArcStr;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
@@ -14,8 +14,8 @@ use xxhash_rust::xxh3::xxh3_64;
 /// Maximum length of an interned string, in bytes. It covers names and keys but not large values.
 const INTERNED_BYTES_MAX: usize = 64;
 
-/// Number of slots in each thread's intern table. A new string evicts the one in its slot, so memory use is bounded for
-/// any input.
+/// Number of slots in each thread's hash table of interned strings. A new string evicts the string that hashes to the
+/// same slot, so memory use is bounded for any input.
 const INTERN_SLOTS: usize = 4096;
 
 thread_local! {

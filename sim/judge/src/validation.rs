@@ -1,8 +1,8 @@
 //! Validates the order of the events in a history.
 //!
-//! A history whose events are out of order describes an impossible run, so it is rejected at the first such event and
-//! is never checked. The file reader runs this validation and adds the position. The checker runs it for histories
-//! built in memory.
+//! A history whose events are out of order describes an impossible run. It is rejected at the first such event and gets
+//! no further checks. The file reader runs this validation and adds the event's position in the file to the error. The
+//! checker runs it for histories that were built in memory.
 
 use crate::dense_map::DenseMap;
 use crate::record::{Applied, Event, Header, Messages, Op, Signed, What};
@@ -34,7 +34,8 @@ fn invalid<T>(field: &'static str, what: String) -> Result<T, InvalidEvent> {
 struct SentCall {
     client: Text,
     member: u64,
-    /// Whether other calls may present a token from this call: it is a login, or a JWT was signed using its response.
+    /// Whether this call produces an auth token that later calls may use. That is the case for a login, and for a call
+    /// whose response a client used to sign a JWT.
     gives_token: bool,
     has_ended: bool,
 }
@@ -42,17 +43,19 @@ struct SentCall {
 /// Validates each event of a history against the events before it.
 #[derive(Debug)]
 pub(crate) struct EventValidator {
-    /// Number of members, which are numbered from 1. Zero disables the member checks; a history file never has zero.
+    /// Number of members, which are numbered from 1. If it is zero, member numbers are not validated. A history read
+    /// from a file always has at least one member.
     members: u64,
     last_us: u64,
     calls: DenseMap<SentCall>,
-    /// The pending call of each client.
+    /// Number of the pending call of each client, keyed by client name.
     waiting: BTreeMap<Text, u64>,
-    /// Call numbers by request id.
+    /// Number of the call behind each raft proposal, keyed by the proposal's request id.
     proposals: BTreeMap<u64, u64>,
-    /// Request ids of entries that were applied without an earlier `Proposed` event.
+    /// Request ids of log entries that were applied without an earlier `Proposed` event.
     unproposed: BTreeSet<u64>,
-    /// Highest index that any member has applied. Only the first application of an entry is recorded here.
+    /// Highest log index that any member has applied. It distinguishes the first application of a log entry from later
+    /// ones.
     applied: u64,
     /// Log indices of logins that any member has applied.
     logins: BTreeSet<u64>,
@@ -205,7 +208,8 @@ impl EventValidator {
         invalid("token", what)
     }
 
-    /// Checks that the call has ended, because a JWT is signed using the call's response.
+    /// Validates the event that records a signed JWT. The call that the event names must have ended, because the JWT is
+    /// built from that call's response.
     fn on_signed(&mut self, signed: &Signed) -> Result<(), InvalidEvent> {
         let call = signed.call;
         let sent = self.sent_call(call, "yields a JWT")?;

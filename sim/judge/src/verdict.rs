@@ -1,4 +1,4 @@
-//! The checker's verdict on a run.
+//! The checker's verdict on a run: whether the recorded history is correct and, if it is not, why.
 
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -8,13 +8,15 @@ use std::fmt;
 pub struct Verdict {
     /// Category of the result.
     pub kind: VerdictKind,
-    /// The violated property (such as `P6`), or the stage that could not decide (such as `history`).
+    /// Identifier of the violated property, such as `P6`. For an `Undecided` verdict, the name of the checking step
+    /// that could not decide, such as `history`.
     pub property: Option<String>,
-    /// One sentence that names the calls, and states what happened and what was expected.
+    /// One sentence that describes the failure: the calls involved, what happened and what was expected.
     pub sentence: String,
-    /// Numbers of the calls that the sentence names.
+    /// Call numbers of the calls that `sentence` mentions.
     pub calls: Vec<u64>,
-    /// Further details, one line each: a small set of calls that cannot be ordered, and the state before and after.
+    /// Further details, one per line: a small set of calls that cannot be linearized, and the expected state before and
+    /// after the offending call.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub explanation: Vec<String>,
 }
@@ -27,11 +29,11 @@ pub enum VerdictKind {
     Ok,
     /// A safety property was violated.
     Violation,
-    /// The cluster failed to make progress when it had to.
+    /// The cluster failed to make progress when it was required to (a liveness failure).
     Stuck,
     /// The same seed produced two different runs.
     Nondeterminism,
-    /// The checker could not decide: it ran out of budget, or the history contains too little information.
+    /// The checker could not decide: its search hit the work limit, or the history contains too little information.
     Undecided,
 }
 

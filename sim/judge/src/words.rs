@@ -20,7 +20,7 @@ pub fn seconds(at_us: u64) -> String {
     format!("{}.{:03} s", milliseconds / 1000, milliseconds % 1000)
 }
 
-/// Returns the operation's tag in histories and plans, such as `user-add`.
+/// Returns the name that history files and plans use for this kind of operation, such as `user-add`.
 pub fn op_name(op: &Op) -> &'static str {
     match op {
         Op::Login { .. } => "login",
@@ -188,7 +188,8 @@ fn describe_without_options(op: &Op) -> String {
     }
 }
 
-/// Returns the suffix that names the user of a v2 request, such as ` by alice`.
+/// Returns the end of a v2 request's description, which names the sender: ` by alice`, or ` by a guest` if `user` is
+/// empty.
 fn user_suffix(user: &str) -> String {
     match user {
         "" => " by a guest".to_owned(),
@@ -216,7 +217,7 @@ pub fn describe_v2_request(ask: &V2Ask) -> String {
     }
 }
 
-/// Describes a transaction with its comparisons and operations.
+/// Describes a transaction by listing its compare conditions and its operations.
 fn transaction<'o>(compare: &[Compare], ops: impl Iterator<Item = &'o Op>) -> String {
     let compares = compare
         .iter()
@@ -286,7 +287,8 @@ pub fn outcome(outcome: &Outcome) -> String {
     }
 }
 
-/// Describes the tokens that a log entry names, each by the log index of its login, such as `15 with 2 refreshes, 18`.
+/// Formats the tokens of a token refresh or expiry log entry. Each token is shown as the log index of its login and its
+/// refresh count, if any. For example, two tokens: `15 with 2 refreshes, 18`.
 pub fn tokens(notes: &[TokenNote]) -> String {
     let one = |note: &TokenNote| match note.refresh_count {
         0 => note.login_index.to_string(),
@@ -299,7 +301,8 @@ pub fn tokens(notes: &[TokenNote]) -> String {
     notes.iter().map(one).collect::<Vec<_>>().join(", ")
 }
 
-/// Describes the lease that a log entry names, such as `7 as renewed at index 12`.
+/// Formats the lease of a lease expiry log entry as its id and the log index of its last renewal, such as `7 as renewed
+/// at index 12`.
 pub fn lease(note: Option<&LeaseNote>) -> String {
     note.map_or_else(
         || "none".to_owned(),
@@ -307,7 +310,8 @@ pub fn lease(note: Option<&LeaseNote>) -> String {
     )
 }
 
-/// Summarises a watch, such as `3 changes, ended with "etcdserver: permission denied"`.
+/// Summarises how many events a watch received and how it ended, such as `3 changes, ended with "etcdserver: permission
+/// denied"`.
 fn watched(watched: &Watched) -> String {
     let count = watched.changes.len();
     let changes = if count == 1 { "change" } else { "changes" };
@@ -338,7 +342,7 @@ pub fn pair(pair: &Pair) -> String {
     )
 }
 
-/// Describes a permission, such as `readwrite /app/../app0`.
+/// Describes a permission as its access type and key range, such as `readwrite a..b`.
 pub fn grant(grant: &Grant) -> String {
     let kind = match grant.kind {
         GrantKind::Read => "read",

@@ -44,8 +44,8 @@ impl Cluster {
         self
     }
 
-    /// Sets the first three octets of the members' IP addresses. The default is `10.79.0`. The members use 1, 2, … as
-    /// the last octet, and 254 is reserved for the set-up.
+    /// Sets the first three octets of the members' IP addresses. The default is `10.79.0`. Each member's last octet is
+    /// its number. The last octet 254 is reserved for the client node that sets up the cluster.
     #[must_use]
     pub fn network(mut self, network: [u8; 3]) -> Cluster {
         self.network = network;

@@ -82,7 +82,8 @@ impl Machine {
         self.set(Condition::Down);
     }
 
-    /// Powers off a machine that has not run yet, without crashing its disk.
+    /// Powers off a newly created machine before it has run. Unlike a power cut, this does not simulate a crash of its
+    /// disk.
     pub fn leave_off(&self) {
         self.handle.kill(self.node);
         self.set(Condition::Down);

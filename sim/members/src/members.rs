@@ -30,12 +30,14 @@ pub type AnyChannel =
 /// Last octet of the IP address of the node that sets up the cluster and enables auth.
 const ADMIN_LAST_OCTET: u8 = 254;
 
-/// Timeout of one set-up call while the cluster elects its first leader.
+/// Timeout of each call that sets up the cluster, for example to enable auth, while the cluster elects its first
+/// leader.
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);
-/// Backoff between two attempts at a set-up call.
+/// Delay before a failed call that sets up the cluster is retried.
 const RETRY_BACKOFF: Duration = Duration::from_millis(50);
 
-/// The term and number of the member that most recently became leader, unless it has stepped down since.
+/// Shared record of the current raft leader, as `(term, member number)`. It holds the member that most recently became
+/// leader, or `None` if that member has stepped down.
 #[derive(Clone, Default)]
 struct LeaderTracker(Arc<Mutex<Option<(u64, u64)>>>);
 
@@ -105,8 +107,10 @@ impl Cluster {
 }
 
 impl Members {
-    /// Returns a channel that connects to any available member and fails over to another. Create one channel on each
-    /// client node, because connections belong to the node that makes the first call. That node needs an IP address.
+    /// Returns a gRPC channel that connects to any available member and fails over to another.
+    ///
+    /// Create a separate channel on each madsim node that acts as a client, because a channel's connections belong to
+    /// the node that makes its first call. That node needs an IP address.
     pub fn channel(&self) -> AnyChannel {
         boxed(connect(&self.addresses, None))
     }
@@ -180,7 +184,7 @@ impl Members {
         self.net.clog_node(self.machine_of(member).node());
     }
 
-    /// Undoes [`Members::isolate`].
+    /// Reconnects a member to its peers and clients after [`Members::isolate`].
     pub fn rejoin(&self, member: u64) {
         self.net.unclog_node(self.machine_of(member).node());
     }
@@ -192,7 +196,8 @@ impl Members {
         self.net.clog_link(other, one);
     }
 
-    /// Undoes [`Members::cut`].
+    /// Restores the network traffic between two members after [`Members::cut`]. It does not change the cluster's
+    /// membership.
     pub fn join(&self, one: u64, other: u64) {
         let (one, other) = (self.machine_of(one).node(), self.machine_of(other).node());
         self.net.unclog_link(one, other);
@@ -246,7 +251,8 @@ fn boot(
     Machine::boot(handle, (name, address), (disk, clock), serve)
 }
 
-/// Waits until the cluster has a leader. If `root` holds a password, then creates the user `root` and enables auth.
+/// Waits until the cluster has a leader. If `root` is a password, also creates the user `root` with it and enables
+/// auth.
 async fn prepare(channels: Vec<Channel>, root: Option<String>) {
     let mut channels = channels.iter().cycle().cloned();
     let mut next_channel = || channels.next().expect("a cluster has at least one member");
@@ -295,8 +301,8 @@ async fn prepare(channels: Vec<Channel>, root: Option<String>) {
     .await;
 }
 
-/// Retries `call` until it succeeds, or until its error shows that an earlier attempt, whose response was lost, took
-/// effect.
+/// Retries `call` until it succeeds. Also stops at an error such as "already exists", which shows that an earlier
+/// attempt took effect although its response was lost.
 async fn retry_until_done<T, F>(mut call: impl FnMut() -> F)
 where
     F: Future<Output = Result<T, Status>>,

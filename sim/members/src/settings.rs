@@ -18,10 +18,11 @@ pub const PEER_PORT: u16 = 2380;
 /// this time, and the server's side of the connection is cleaned up too.
 pub const KEEPALIVE: Duration = Duration::from_secs(1);
 
-/// bcrypt's lowest cost. Races depend on the virtual time that a password comparison takes, not on its real CPU time.
+/// bcrypt cost of simulated members, the lowest possible. It does not affect races, which depend on the virtual time
+/// that a password check takes and not on its real CPU time.
 const BCRYPT_COST: u32 = 4;
 
-/// Number of concurrent password comparisons on one member, as on a machine with two free cores.
+/// Number of concurrent password checks on one member, as on a machine with two free cores.
 const PASSWORD_WORKERS: usize = 2;
 
 /// etcd's default for `--max-txn-ops`.
@@ -30,9 +31,11 @@ const TXN_OPS_MAX: usize = 128;
 /// etcd's default for `--max-request-bytes`.
 const REQUEST_BYTES_MAX: usize = 1_572_864;
 
-/// Returns the configuration of the member with the given number and address. `created` lists the addresses of the
-/// initial members, which are numbered from 1. A member with any other number joins the existing cluster. Member
-/// numbers serve as member IDs, so that logs and reports need no mapping between the two.
+/// Returns the configuration of the member with the given number and address.
+///
+/// `created` lists the addresses of the initial members, which are numbered from 1. A member with any other number
+/// joins the existing cluster. A member's number is also its member ID, so that logs and reports need no mapping
+/// between the two.
 pub fn settings((member, address): (u64, IpAddr), created: &[IpAddr]) -> Config {
     let created = (1..).zip(created.iter().copied());
     let joins = created.clone().all(|(id, _)| id != member);

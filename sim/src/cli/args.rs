@@ -17,7 +17,7 @@ const EXIT_CODES: &str = "Exit codes: 0 every run ok (with --bug: bug found); 1 
 
 /// Runs the complete Gatehouse server in a deterministic simulation and checks every auth decision.
 ///
-/// Without a command it runs every scenario on its pinned seeds.
+/// Without a command, it runs every scenario on the seeds that the scenario's file lists.
 #[derive(Debug, Parser)]
 #[command(name = "gatehouse-sim", version, after_help = EXIT_CODES, args_conflicts_with_subcommands = true)]
 pub(crate) struct Args {
@@ -30,7 +30,7 @@ pub(crate) struct Args {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Runs scenarios on their pinned seeds, or on the given seeds
+    /// Runs scenarios on the seeds that their files list, or on the given seeds
     Run {
         /// Scenario files or names [default: all scenarios]
         files: Vec<PathBuf>,
@@ -42,9 +42,9 @@ pub(crate) enum Command {
         #[command(flatten)]
         options: CommonOptions,
     },
-    /// Searches for failures with plans generated from seeds; Ctrl-C stops it and keeps the results
+    /// Searches for failures with random test plans, one per seed; Ctrl-C stops it and keeps the results
     Fuzz(FuzzArgs),
-    /// Repeats a run; --verbose adds the log
+    /// Repeats one run exactly; --verbose also prints its debug log
     Replay {
         #[command(flatten)]
         what: PlanArgs,
@@ -58,7 +58,7 @@ pub(crate) enum Command {
         #[command(flatten)]
         output: OutputOptions,
     },
-    /// Minimises a failing plan and saves it in scenarios/found (with --bug: in the report directory)
+    /// Minimises a failing test plan and saves it in scenarios/found (with --bug: in the report directory)
     Shrink {
         #[command(flatten)]
         what: PlanArgs,
@@ -74,7 +74,7 @@ pub(crate) enum Command {
         #[command(flatten)]
         output: OutputOptions,
     },
-    /// Checks determinism: runs every seed in two processes and compares the trace hashes
+    /// Checks determinism: runs every seed in two processes and compares the hashes of their event traces
     Twice {
         /// Scenario files or names [default: all scenarios]
         files: Vec<PathBuf>,
@@ -90,7 +90,7 @@ pub(crate) enum Command {
         #[command(flatten)]
         output: OutputOptions,
     },
-    /// Searches for each planted bug and reports which property detected it, and how quickly
+    /// Enables each planted (deliberate) bug in turn, and reports which checked property detected it and how quickly
     #[command(after_help = planted_bugs_help())]
     Bugs(BugsArgs),
     /// Writes an HTML report of a stored history, or summarises a directory of `run` or `fuzz` results
@@ -102,8 +102,8 @@ pub(crate) enum Command {
     },
     /// Lists the scenarios
     Scenarios {
-        /// Writes each scenario to a file in this directory instead; `run` looks for them in a directory named
-        /// scenarios
+        /// Exports each scenario as a file into this directory instead of listing them. `run` looks for scenario files
+        /// in a directory named scenarios
         #[arg(long, value_name = "DIR")]
         export: Option<PathBuf>,
         #[command(flatten)]
@@ -129,11 +129,11 @@ pub(crate) struct FuzzArgs {
     /// Stops after M minutes; without --seeds, it starts at seed 1
     #[arg(long, value_name = "M", value_parser = parse_minutes)]
     pub(crate) minutes: Option<Duration>,
-    /// Resumes the fuzz session whose results are in the report directory
+    /// Resumes the interrupted fuzz command whose results are in the report directory
     #[arg(long)]
     pub(crate) resume: bool,
-    /// Does not minimise failing plans. By default, the first few for each property are minimised and saved in
-    /// scenarios/found
+    /// Does not minimise failing plans. By default, the first few failing plans for each violated property are
+    /// minimised and saved in scenarios/found
     #[arg(long)]
     pub(crate) no_shrink: bool,
     #[arg(long, value_name = "P", help = profile_help("Profile of the generated plans"), value_parser = parse_profile, default_value = "default")]
@@ -148,7 +148,7 @@ pub(crate) struct FuzzArgs {
 /// Arguments of the `bugs` command.
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct BugsArgs {
-    /// Slugs of the planted bugs to search for [default: all planted bugs]
+    /// Names of the planted bugs to search for [default: all planted bugs]
     pub(crate) slugs: Vec<String>,
     /// Searches with generated plans instead of scenarios [default seeds: 1..10000]
     #[arg(long)]
@@ -172,15 +172,16 @@ pub(crate) struct BugsArgs {
 /// Arguments that select one plan and its seed, for `replay` and `shrink`.
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct PlanArgs {
-    /// A plan file, a scenario's name, or the seed of a generated plan (or, with --scenario, of that scenario)
+    /// Plan to run: a plan file, a scenario's name or a seed. A seed selects a generated plan, unless --scenario names
+    /// the scenario to run with it
     #[arg(value_name = "SEED|PLAN.toml")]
     pub(crate) what: String,
-    /// Scenario to run if the argument is a seed
+    /// Scenario to run if the positional argument is a seed
     #[arg(long, value_name = "NAME")]
     pub(crate) scenario: Option<String>,
     #[arg(long, value_name = "P", help = profile_help("Profile of the plan to generate if the argument is a seed"), value_parser = parse_profile, conflicts_with = "scenario")]
     pub(crate) profile: Option<Profile>,
-    /// Seed for a plan file [default: the plan's first pinned seed]
+    /// Seed for a plan file [default: the first seed that the file lists]
     #[arg(long, value_name = "N")]
     pub(crate) seed: Option<u64>,
 }
@@ -230,7 +231,7 @@ impl Args {
     }
 }
 
-/// Returns `description`, followed by the names of all profiles.
+/// Returns help text that consists of `description` and the names of all fuzzing profiles.
 fn profile_help(description: &str) -> String {
     format!("{description}: {}", profile_names())
 }
@@ -277,8 +278,8 @@ pub(crate) struct SeedSequence {
 }
 
 impl SeedSequence {
-    /// Returns the seeds of `shard`, or all of `seeds` without one. A shard gets every n-th seed, so that all shards
-    /// take about equally long.
+    /// Returns the seeds that belong to `shard`, or all of `seeds` if `shard` is `None`. With n shards, each gets every
+    /// n-th seed, so that all shards take about equally long.
     pub(crate) fn of(seeds: &RangeInclusive<u64>, shard: Option<Shard>) -> SeedSequence {
         let Shard { number, of } = shard.unwrap_or(Shard { number: 1, of: 1 });
         let all = (seeds.end() - seeds.start()).saturating_add(1);

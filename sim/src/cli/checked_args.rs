@@ -12,26 +12,27 @@ use std::path::PathBuf;
 /// Default report directory, where histories are stored.
 const DEFAULT_REPORT_DIRECTORY: &str = "reports/latest";
 
-/// Validated settings that all commands share.
+/// Validated command-line settings that all commands share.
 #[derive(Clone, Debug)]
 pub(crate) struct CheckedArgs {
     /// Planted bugs selected by `--bug`; empty without that flag.
     pub(crate) bugs: Vec<Bug>,
     /// Value of `--bug` as given, for passing on to child processes.
     pub(crate) bug_name: Option<String>,
-    /// Whether to ignore the scenarios' own expectations and check only the general properties.
+    /// Whether to ignore the outcomes that a scenario's steps expect, and check only the properties that apply to every
+    /// run.
     pub(crate) general: bool,
     /// Number of runs to execute in parallel.
     pub(crate) jobs: usize,
     /// Output format of the results.
     pub(crate) format: OutputFormat,
-    /// Directory for histories.
+    /// Directory in which the histories of runs are stored.
     pub(crate) report: PathBuf,
     /// Command that starts this program, for use in printed replay instructions.
     pub(crate) program: String,
     /// Log filter directives, or `None` if logging is off.
     pub(crate) log: Option<String>,
-    /// Whether to write each run's trace next to its history.
+    /// Whether to write each run's event trace to a file next to its history file.
     pub(crate) keep_trace: bool,
     /// Whether to execute the runs in reverse order.
     pub(crate) backwards: bool,
@@ -78,7 +79,8 @@ impl CheckedArgs {
         })
     }
 
-    /// Returns the planted bug for each pass over the runs: one pass per selected bug, or a single pass with `None`.
+    /// Returns the planted bugs to enable, one at a time; all runs are repeated for each element. Without `--bug`, the
+    /// list has the single element `None`.
     pub(crate) fn bug_runs(&self) -> Vec<Option<Bug>> {
         if self.bugs.is_empty() {
             vec![None]
@@ -87,7 +89,8 @@ impl CheckedArgs {
         }
     }
 
-    /// Returns the options for a run with `bug` that uses the faster check and needs no detailed explanation.
+    /// Returns the options for a fast run with the planted bug `bug`. Such a run records no raft messages and checks
+    /// only the members' events, so its verdict has no detailed explanation.
     pub(crate) fn brief_options(&self, bug: Option<Bug>) -> Options {
         Options {
             brief: true,
@@ -107,7 +110,7 @@ impl CheckedArgs {
     }
 }
 
-/// Returns the command that starts this program: `cargo run --` if cargo's environment variable is set, otherwise
+/// Returns the command with which a user starts this program: `cargo run --` if `CARGO_MANIFEST_DIR` is set, otherwise
 /// `argv[0]`.
 fn program_command(manifest_dir: Option<OsString>, argv0: Option<OsString>) -> String {
     match argv0 {
@@ -116,7 +119,8 @@ fn program_command(manifest_dir: Option<OsString>, argv0: Option<OsString>) -> S
     }
 }
 
-/// Returns the planted bugs that `slug` selects, or an error message if there are none.
+/// Returns the planted bug with the name `slug`, or all of its variants. Returns an error message if no bug has that
+/// name.
 pub(crate) fn bugs_by_slug(slug: &str) -> Result<Vec<Bug>, String> {
     let bugs = Bug::named(slug);
     if bugs.is_empty() {
@@ -125,8 +129,9 @@ pub(crate) fn bugs_by_slug(slug: &str) -> Result<Vec<Bug>, String> {
     Ok(bugs)
 }
 
-/// Converts a log level to filter directives, or to `None` if logging is off. A bare level applies only to this
-/// project's crates. Dependencies are limited to warnings, because some of them trace every byte.
+/// Converts a log level to filter directives, or to `None` if logging is off. A level without a target, such as
+/// `debug`, applies only to this project's crates. Dependencies are limited to warnings, because some of them trace
+/// every byte.
 fn log_directives(level: &str) -> Result<Option<String>, String> {
     let project_only = |level: &str| Some(format!("warn,gatehouse={level},gatehouse_sim={level}"));
     let filter = match level {

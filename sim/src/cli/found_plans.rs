@@ -13,8 +13,8 @@ const COMMENT_WIDTH: usize = 118;
 
 /// Directory and name under which a plan can be saved.
 pub(crate) struct PlanDestination {
-    /// Directory for the plan. It is created only if its parent exists, since a missing parent means that there is no
-    /// source tree.
+    /// Directory for the plan. It is created only if its parent exists, because a missing parent means that the program
+    /// is not running in a checkout of the repository.
     pub(crate) directory: PathBuf,
     /// Preferred name of the plan. A number is appended if another plan already has this name.
     pub(crate) name: String,
@@ -67,7 +67,8 @@ fn save_to(plan: &mut Plan, origin: &str, destination: &PlanDestination) -> io::
     }
 }
 
-/// Writes `text` to the new file, and removes the file on failure. A truncated plan would be loaded as a scenario.
+/// Writes `text` to `new`, the newly created file at the path `file`. Removes the file if the write fails, because a
+/// truncated plan would later be loaded as a scenario.
 fn write_or_remove(mut new: File, file: &Path, text: &str) -> io::Result<()> {
     new.write_all(text.as_bytes()).map_err(|error| {
         // The write error is the one to report, so a failed removal is ignored.
@@ -76,7 +77,7 @@ fn write_or_remove(mut new: File, file: &Path, text: &str) -> io::Result<()> {
     })
 }
 
-/// Returns the plan as TOML, preceded by a comment with its origin and its failure.
+/// Returns the plan as TOML, preceded by a comment that says where the plan came from and how it fails.
 fn text_with_header(plan: &Plan, origin: &str) -> String {
     let commit = COMMIT.map(|commit| format!(", commit {commit}"));
     let header = format!(

@@ -21,10 +21,10 @@ pub(crate) struct CommonOptions {
 /// Options that select a planted bug and the checks to apply.
 #[derive(Clone, Debug, Default, clap::Args)]
 pub(crate) struct SimulationOptions {
-    /// Enables a planted bug: SLUG for all of its variants, or SLUG/x for one of them
+    /// Enables a planted (deliberate) bug by name: SLUG for all of its variants, or SLUG/x for variant x only
     #[arg(long, value_name = "SLUG[/x]")]
     pub(crate) bug: Option<String>,
-    /// Ignores the scenarios' own expectations and checks only the general properties
+    /// Ignores the outcomes that a scenario's steps expect, and checks only the properties that apply to every run
     #[arg(long)]
     pub(crate) general: bool,
 }
@@ -49,10 +49,11 @@ pub(crate) struct ReportOptions {
     pub(crate) log_level: Option<String>,
 }
 
-/// Hidden options that `twice` passes to the two child processes whose runs it compares.
+/// Hidden options for the determinism check. The `twice` command passes them to the two child processes whose runs it
+/// compares.
 #[derive(Clone, Debug, Default, clap::Args)]
 pub(crate) struct DeterminismOptions {
-    /// Writes each run's trace next to its history
+    /// Writes each run's event trace to a file next to its history file
     #[arg(long, hide = true)]
     pub(crate) keep_trace: bool,
     /// Executes the runs in reverse order

@@ -102,7 +102,7 @@ impl<'r> RunSummary<'r> {
     }
 }
 
-/// Totals over the runs of one scenario and planted bug.
+/// One row of the results table: totals over all runs with the same scenario and the same planted bug.
 #[derive(Default)]
 struct ResultsRow {
     name: String,
@@ -125,7 +125,8 @@ pub(crate) struct ResultsTable {
 }
 
 impl ResultsTable {
-    /// Creates a table that sums the runs' own durations, for results from several sessions or machines.
+    /// Creates a table whose time columns sum the runs' own durations instead of showing elapsed time. It is meant for
+    /// results from several `fuzz` invocations or machines.
     pub(crate) fn with_cpu_time() -> ResultsTable {
         ResultsTable {
             shows_cpu_time: true,
@@ -158,7 +159,8 @@ impl ResultsTable {
         }
     }
 
-    /// Returns a suffix for the progress line with the run rate, the coverage and the number of failures.
+    /// Returns a suffix for the progress line: seeds per minute, the number of coverage points reached, and the number
+    /// of failed runs.
     pub(crate) fn summary(&self) -> String {
         let seeds = self.rows.iter().map(|row| row.seeds).sum();
         let wall = self.rows.iter().map(|row| row.wall).sum();
@@ -171,13 +173,15 @@ impl ResultsTable {
         )
     }
 
-    /// Returns the delay windows and coverage points that no run reached.
+    /// Returns the names of the coverage points (rare situations) and delay windows (points where a delay can be
+    /// injected) that no run reached.
     pub(crate) fn missed(&self) -> Vec<&str> {
         let missed = self.marks.iter().filter(|(_, count)| **count == 0);
         missed.map(|(name, _)| name.as_str()).collect()
     }
 
-    /// Prints the table. If `show_missed` is set, also lists the delay windows and coverage points that no run reached.
+    /// Prints the table. If `show_missed` is set, also lists the coverage points and delay injection points that no run
+    /// reached.
     pub(crate) fn print(&self, out: &mut impl Write, show_missed: bool) -> io::Result<()> {
         let width = self
             .rows

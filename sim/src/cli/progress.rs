@@ -4,7 +4,8 @@ use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use std::io::{self, IsTerminal as _, Write as _};
 use std::time::{Duration, Instant};
 
-/// Interval between progress lines when stderr is not a terminal. It shows activity without filling a log file.
+/// Interval between progress lines when stderr is not a terminal. It is short enough to show activity, and long enough
+/// not to flood a log file.
 const LINE_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Progress display for a batch of runs.
@@ -21,9 +22,10 @@ pub(crate) struct ProgressDisplay {
 }
 
 impl ProgressDisplay {
-    /// Starts the display for `runs` runs, `jobs` at a time, with the optional time limit `time_limit`. It stays silent if
-    /// logging is on, because the two outputs would garble each other, and for a single run, which is too short to need
-    /// it.
+    /// Starts the progress display for `runs` runs, `jobs` at a time, with an optional time limit.
+    ///
+    /// Nothing is displayed if logging is on, because the two outputs would garble each other. Nothing is displayed for
+    /// a single run either, because it finishes quickly.
     pub(crate) fn new(
         runs: usize,
         time_limit: Option<Duration>,

@@ -65,7 +65,8 @@ impl ReportDirectory {
         Ok(Some(path))
     }
 
-    /// Copies the history that an earlier command stored at `path`, and its plan, to the next free numbered name.
+    /// Backs up the history that an earlier command stored at `path`, together with its plan file. The copies are named
+    /// `<name>.<n>`, with the first unused number n.
     fn back_up(&self, path: &Path, name: &str) -> Result<(), HistoryError> {
         let mut paths = (2..).map(|number| self.directory.join(format!("{name}.{number}.jsonl")));
         let backup = paths
@@ -82,8 +83,8 @@ impl ReportDirectory {
         Ok(())
     }
 
-    /// Reserves the path for the next history called `name`. A number is added if this batch has used the name, so that
-    /// two plans of the same name get separate files.
+    /// Reserves a file path for a history called `name`. If this command has already used the name, a number is
+    /// appended, so that two plans of the same name get separate files.
     fn reserve_path(&mut self, name: &str) -> PathBuf {
         let names = (2..).map(|number| format!("{name}.{number}"));
         let names = std::iter::once(name.to_owned()).chain(names);
@@ -109,9 +110,10 @@ impl ReportDirectory {
     }
 }
 
-/// Whether two histories of the same name and seed come from different plans. Build, plan and seed determine a run, so
-/// different events at the same commit imply a different plan. Raft messages are ignored, because not every command
-/// records them.
+/// Whether two histories with the same name and seed come from different plans.
+///
+/// A run is determined by its build, plan and seed. If the commits match but the events differ, the plans must
+/// therefore differ. Raft messages are ignored, because not every command records them.
 fn is_from_different_plan(stored: &History, new: &History) -> bool {
     let [a, b] = [stored, new].map(|history| {
         history

@@ -1,5 +1,5 @@
-//! The results file of a fuzz session, in the report directory. It has one JSON line per run, in seed order, so that an
-//! interrupted session can be resumed.
+//! The results file of a fuzz session (one invocation of `fuzz`), in the report directory. It has one JSON line per
+//! run, in seed order, so that an interrupted session can be resumed.
 
 use super::file_error::with_path;
 use super::output::{RunSummary, json_run};
@@ -13,8 +13,8 @@ use std::io::{self, BufRead as _, BufReader, Seek as _, SeekFrom, Write as _};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// Open results file of a fuzz session. It is locked for the whole session, so that two sessions cannot interleave
-/// their lines.
+/// Open results file of a `fuzz` invocation. It stays locked until the invocation ends, so that two invocations cannot
+/// interleave their lines.
 pub(crate) struct ResultsFile(File);
 
 /// Result of an earlier run, as read from a results file or rebuilt from its history.
@@ -98,11 +98,11 @@ impl StoredRunResult {
 }
 
 impl ResultsFile {
-    /// Starts an empty results file. Existing results may have taken all night, so they are first copied to a backup,
-    /// whose path is returned too.
+    /// Starts an empty results file. Existing results may have taken hours to produce, so they are first copied to a
+    /// backup file. Returns the results file and the path of the backup, if one was made.
     ///
     /// # Errors
-    /// Returns an error on an I/O failure, or if another session has locked the file.
+    /// Returns an error on an I/O failure, or if another `fuzz` process has locked the file.
     pub(crate) fn create(path: &Path) -> io::Result<(ResultsFile, Option<PathBuf>)> {
         let mut file = open_locked(path)?;
         let backup = back_up(path, &mut file)?;
@@ -115,7 +115,8 @@ impl ResultsFile {
     /// line is truncated.
     ///
     /// # Errors
-    /// Returns an error on an I/O failure, if another session has locked the file, or if a line is not a valid run.
+    /// Returns an error on an I/O failure, if another `fuzz` process has locked the file, or if a line is not a valid
+    /// run.
     pub(crate) fn resume(path: &Path) -> io::Result<(ResultsFile, Vec<StoredRunResult>)> {
         let mut file = open_locked(path)?;
         let (runs, complete_len) = read(path, &file)?;
@@ -143,8 +144,8 @@ impl ResultsFile {
     }
 }
 
-/// Sorts `runs` and removes duplicates, which have the same scenario, seed and commit. If the duplicates disagree, a
-/// failing one is kept.
+/// Sorts `runs` and keeps one run for each combination of scenario, seed and commit. If duplicates have different
+/// verdicts, a failing one is kept.
 pub(crate) fn deduplicate(runs: &mut Vec<StoredRunResult>) {
     let is_ok = |run: &StoredRunResult| run.verdict == VerdictKind::Ok;
     runs.sort_by(|one, other| {
@@ -171,8 +172,8 @@ fn open_locked(path: &Path) -> io::Result<File> {
     }
 }
 
-/// Copies the file's contents, if any, to the next free numbered name and returns that path. The file cannot be renamed
-/// instead, because it holds the lock.
+/// Copies the file's contents, if any, to a backup file with the next unused number, and returns the backup's path.
+/// Renaming would not work, because this process's lock would move with the file.
 fn back_up(path: &Path, file: &mut File) -> io::Result<Option<PathBuf>> {
     if file.metadata().map_err(with_path(path))?.len() == 0 {
         return Ok(None);

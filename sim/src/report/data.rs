@@ -19,10 +19,10 @@ pub(super) struct ReportData {
     property: Option<String>,
     pub(super) sentence: String,
     headline: String,
-    /// Labelled lines below the headline.
+    /// Details of the verdict, shown below the report's headline as pairs of caption and text.
     details: Vec<(String, String)>,
     explanation: Vec<String>,
-    /// Numbers of the calls that the verdict refers to.
+    /// Call numbers of the client calls that the verdict refers to.
     named: Vec<u64>,
     again: Vec<String>,
     pub(super) calls: Vec<ReportCall>,
@@ -41,7 +41,7 @@ pub(super) struct ReportCall {
     pub(super) number: u64,
     pub(super) client: String,
     pub(super) member: u64,
-    /// Number of the login call whose token this call used.
+    /// Call number of the login that issued the auth token used by this call.
     pub(super) token: Option<u64>,
     pub(super) from: u64,
     /// Time at which the call returned, or `None` if it never did.
@@ -50,16 +50,18 @@ pub(super) struct ReportCall {
     /// Kind of outcome: `ok`, `refused` or `unknown`.
     end: &'static str,
     pub(super) outcome: String,
-    /// Log index of the call's entry, or the applied index of the state that served it.
+    /// Index of the call's raft log entry. For a call without an entry, such as a read, the applied index at which it
+    /// was served.
     index: Option<u64>,
 }
 
 /// Changes of one member's state and leadership over time.
 #[derive(Default, Serialize)]
 struct MemberTimeline {
-    /// Time, applied index and auth revision (0 while auth is off) at each change of state.
+    /// One tuple per change of the member's state: the time, the applied index, and the auth revision (0 while auth is
+    /// disabled).
     states: Vec<(u64, u64, u64)>,
-    /// Time, whether the member is the leader, and the term at each change of role.
+    /// One tuple per change of the member's raft role: the time, whether the member is now the leader, and the term.
     leads: Vec<(u64, bool, u64)>,
 }
 
@@ -71,11 +73,13 @@ struct ReportLogEntry {
     call: Option<u64>,
     kind: String,
     user: String,
-    /// Auth revision at which the entry's user was looked up. `revision` is the auth revision after the entry.
+    /// Auth revision in the log entry's request header: the revision at which the proposing member looked up the user.
+    /// In contrast, `revision` is the auth revision after the entry was applied.
     header: u64,
     revision: u64,
     decision: String,
-    /// Members whose decision differs from that of the first member to apply the entry, with their decisions.
+    /// Members that got a different result from applying this log entry than the first member to apply it, each with
+    /// its result.
     others: Vec<(u64, String)>,
 }
 
@@ -155,7 +159,7 @@ impl ReportCall {
 #[derive(Default)]
 struct ReportDataBuilder {
     calls: Vec<ReportCall>,
-    /// Call numbers by the request ID of their log entry.
+    /// Maps the request id in a raft log entry to the number of the client call that proposed the entry.
     calls_by_request_id: BTreeMap<u64, u64>,
     members: Vec<MemberTimeline>,
     entries: BTreeMap<u64, ReportLogEntry>,

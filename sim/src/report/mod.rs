@@ -13,8 +13,8 @@ use gatehouse_judge::verdict::Verdict;
 use serde::Serialize;
 use story::KeyEvent;
 
-/// HTML template of the report. The run's data replaces [`DATA_PLACEHOLDER`], and the script of the message view replaces
-/// `MESSAGES_PLACEHOLDER`.
+/// HTML template of the report. The run's data replaces [`DATA_PLACEHOLDER`]. The script that displays raft messages
+/// replaces `MESSAGES_PLACEHOLDER`.
 const PAGE_TEMPLATE: &str = include_str!("page.html");
 const DATA_PLACEHOLDER: &str = "{{data}}";
 const MESSAGES_SCRIPT: &str = include_str!("messages.js");
@@ -49,7 +49,8 @@ pub fn page(history: &History, verdict: &Verdict, again: &[String]) -> String {
     page_with_plan(history, verdict, again, None)
 }
 
-/// Returns the HTML report like `page`, and also shows the TOML text `plan` next to the run's key events.
+/// Returns the HTML report like `page`, and also shows the plan's TOML text next to the summary of the run's main
+/// events.
 pub fn page_with_plan(
     history: &History,
     verdict: &Verdict,
@@ -63,7 +64,7 @@ pub fn page_with_plan(
     page.replacen(DATA_PLACEHOLDER, &data.replace('<', "\\u003c"), 1)
 }
 
-/// Returns a summary of the run's key events, in at most twelve lines.
+/// Returns a summary of the run's most important calls and faults, in at most twelve lines.
 pub fn story(history: &History, verdict: &Verdict) -> Vec<String> {
     let content = PageContent::of(history, verdict, &[], None);
     let line = |step: &KeyEvent| format!("{:>9}  {}", step.at, step.what);

@@ -1,4 +1,4 @@
-//! Selects the key events of a run (its "story") for the report, at most twelve of them.
+//! Selects the most important calls and faults of a run, at most twelve, for the summary ("story") in the report.
 
 use super::data::{ReportCall, ReportData};
 use gatehouse_judge::words;
@@ -20,8 +20,9 @@ pub(super) struct KeyEvent {
     named: bool,
 }
 
-/// Returns the key events in time order: the calls that the verdict names, and the latest faults, auth changes and
-/// writes before those calls ended. Other calls are included if there are few of them.
+/// Returns the events for the run's summary, in time order. They are the calls that the verdict refers to (`named`),
+/// and the latest faults, auth changes and writes before those calls ended. Other calls are included if there are few
+/// of them.
 pub(super) fn key_events(data: &ReportData, named: &[u64]) -> Vec<KeyEvent> {
     let (verdict_calls, mut others): (Vec<&ReportCall>, Vec<&ReportCall>) = data
         .calls
@@ -83,8 +84,8 @@ fn is_member(word: &str) -> bool {
         .is_some_and(|number| number.parse::<u64>().is_ok())
 }
 
-/// Whether the call was made by a client of the plan, and not by the setup, the final liveness check, or a member
-/// acting for a lock waiter.
+/// Whether the call was made by one of the plan's clients. This excludes calls of the setup, calls of the final
+/// liveness check, and steps that a member executes on behalf of a client that waits for a lock.
 fn is_from_plan_client(call: &ReportCall) -> bool {
     call.client != "setup" && !call.client.starts_with("liveness") && !call.client.contains(" by n")
 }

@@ -1,5 +1,5 @@
 //! Executes a batch of runs in parallel and delivers the results in the requested order. Each run has its own thread,
-//! so the number of jobs affects only the elapsed time.
+//! so the degree of parallelism affects only the elapsed time, never a result.
 
 use crate::run::{Options, Run, run};
 use gatehouse_clients::plan::Plan;
@@ -19,7 +19,8 @@ pub struct RunSpec {
     pub options: Options,
 }
 
-/// Executes the runs in `work`, `jobs` at a time, and passes the results to `each` in order until it returns `Break`.
+/// Executes the runs in `work`, with up to `jobs` of them in parallel. Calls `each` with every result, in the order of
+/// `work`, and stops when `each` returns `Break`.
 pub fn run_all(work: &[RunSpec], jobs: usize, each: impl FnMut(Run) -> ControlFlow<()>) {
     run_each(work.len(), |number| work[number].clone(), jobs, each);
 }

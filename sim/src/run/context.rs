@@ -1,4 +1,5 @@
-//! State shared by the clients and faults of one run: the plan, the cluster, the recorder and the step labels.
+//! State shared by the clients and faults of one run: the plan, the cluster, the history recorder and the progress of
+//! labelled steps.
 
 use crate::run::cluster::{Cluster, connect};
 use crate::run::credentials::{jwt, password, tls};
@@ -22,7 +23,7 @@ pub(crate) struct RunContext {
     pub(crate) cluster: Cluster,
     /// Recorder of the run's history.
     pub(crate) recorder: Recorder,
-    /// Progress of labelled steps, which other steps and faults can wait for.
+    /// Progress of the plan steps that have a `label`. Other steps and faults can wait for such a step by its label.
     pub(crate) labels: Labels,
 }
 
@@ -41,8 +42,8 @@ impl RunContext {
         Arc::clone(self) as Arc<dyn ClientEnvironment>
     }
 
-    /// Resolves the selector `members` to one member number. For a list, `turn` is the round-robin position and is
-    /// incremented.
+    /// Resolves the selector `members` to one member number. If the selector is a list, its members are chosen
+    /// round-robin: `turn` is the position in the list, and each call increments it.
     pub(crate) fn choose(&self, members: &MemberSelector, turn: &mut usize, rng: &mut Rng) -> u64 {
         let size = self.cluster.size();
         match members {
@@ -82,9 +83,10 @@ impl RunContext {
 
     /// Whether `member` may be chosen as the target of a call or fault.
     ///
-    /// In a plan without spares every member is eligible, because clients cannot know which are down. Otherwise the
-    /// member must have been added to the cluster and must not be out of service. A spare that starts before it is
-    /// added may wait for ever, and so would its clients.
+    /// Spares are machines that can be added to the cluster during a run. In a plan without spares, every member is
+    /// eligible, because clients cannot know which are down. In a plan with spares, the member must have been added to
+    /// the cluster and must not be out of service. A spare that starts before it is added may wait for ever, and so
+    /// would its clients.
     fn is_eligible(&self, member: u64) -> bool {
         let cluster = &self.plan.cluster;
         let has_been_added = member <= cluster.members || self.recorder.raft_id(member).is_some();

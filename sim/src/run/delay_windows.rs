@@ -1,5 +1,5 @@
-//! Injects the plan's delays at the server's delay windows, and counts how often each window is passed. The counts are
-//! reported as coverage points of the run.
+//! Injects the plan's delays at the server's delay windows, which are named points between two steps of the server. It
+//! also counts how often each window is reached, and reports the counts as coverage of the run.
 
 use crate::run::recorder::Recorder;
 use gatehouse::window::{DelayWindow, set_delay_fn};
@@ -10,23 +10,25 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::time::{Instant, sleep_until};
 
-/// Longest delay that is not recorded as a fault in the history. Such a delay fits into the two seconds of slack that
-/// the checker allows a fault-free cluster (`sim/judge/src/checker/disturbances.rs`), so the checker's time limits still apply.
+/// Longest injected delay that is not recorded as a fault in the history, in milliseconds. The checker's time limits
+/// for a fault-free cluster have two seconds of slack (`sim/judge/src/checker/disturbances.rs`), so they still hold
+/// with such a delay.
 const UNRECORDED_DELAY_MS_MAX: u64 = 1_000;
 
-/// Counts how often each delay window is passed, and tracks long delays. Clones share the same state.
+/// Counts how often the server reaches each delay window (a point where the simulator can add a delay), and tracks when
+/// long delays end. Clones share the same state.
 #[derive(Clone)]
 pub(crate) struct DelayWindowTracker(Arc<Mutex<DelayWindowStats>>);
 
 #[derive(Default)]
 struct DelayWindowStats {
     counts: [u64; DelayWindow::ALL.len()],
-    /// Time at which the last long delay that stalls a member ends.
+    /// Time by which all long injected delays that stall a whole member will have ended.
     held_until: Option<Instant>,
 }
 
 impl DelayWindowTracker {
-    /// Installs the plan's delay windows in the simulation on the current thread.
+    /// Makes the simulation on the current thread inject the delays that the plan sets for the server's delay windows.
     pub(crate) fn install(plan: &Plan, seed: u64, recorder: Recorder) -> DelayWindowTracker {
         let tracker = DelayWindowTracker(Arc::default());
         let counter = tracker.clone();
@@ -63,8 +65,8 @@ impl DelayWindowTracker {
         tracker
     }
 
-    /// Stops injecting delays, then waits for the end of any long delay that stalls a member, since the time limits of
-    /// the liveness check assume that there is none. Passes through the windows are still counted.
+    /// Stops injecting delays, then waits until no member is stalled by a long delay. The time limits of the liveness
+    /// check assume that no member is stalled. The tracker keeps counting how often each delay window is reached.
     pub(crate) async fn heal(&self) {
         let counter = self.clone();
         set_delay_fn(Some(Box::new(move |window, _| {
@@ -89,7 +91,7 @@ impl DelayWindowTracker {
         self.stats().counts[at] += 1;
     }
 
-    /// Returns the number of passes so far for each delay window, keyed by window name.
+    /// Returns how often each delay window has been reached so far, keyed by the window's name.
     pub(crate) fn marks(&self) -> Marks {
         let counts = self.stats().counts;
         DelayWindow::ALL

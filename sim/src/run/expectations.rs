@@ -1,5 +1,6 @@
-//! Measures a history against the plan's expectations: the minimum counts that a run must reach before the verdict "ok"
-//! is meaningful, and the longest time that a retrying client may wait for a response.
+//! Compares a history with the plan's expectations. There are two kinds: minimum counts of call outcomes and coverage
+//! points, without which an "ok" verdict would prove little, and the longest time that a retrying client may wait for a
+//! response.
 
 use gatehouse_clients::plan::{Plan, RunExpectations};
 use gatehouse_judge::marks::Marks;
@@ -63,8 +64,8 @@ impl OutcomeCounts {
         counts
     }
 
-    /// Returns a message that lists every counter and coverage point below its minimum in `expect`, or `None` if all
-    /// minimums were reached.
+    /// Returns a message that lists every outcome count and coverage point (`marks`) that is below its minimum in
+    /// `expect`. Returns `None` if all minimums were reached.
     pub(crate) fn shortfall(&self, expect: &RunExpectations, marks: &Marks) -> Option<String> {
         let counts = [
             ("successful logins", self.logins_ok, expect.logins_ok),
@@ -98,20 +99,22 @@ impl OutcomeCounts {
     }
 }
 
-/// A period in which a retrying client received no definite response.
+/// A period in which a retrying client received no definite response, that is, neither a success nor
+/// `PermissionDenied`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ResponseGap {
     /// Name of the client.
     pub(crate) client: String,
-    /// Number of the first call in the gap.
+    /// Call number of the first call that the client sent in this period.
     pub(crate) call: u64,
-    /// Length of the gap, in virtual time.
+    /// Length of the period without a definite response, in virtual time.
     pub(crate) duration: Duration,
 }
 
 /// Returns the longest time that any retrying client waited for a definite response before the faults were healed.
 ///
-/// A gap starts when a call is sent. It ends with the next success or `PermissionDenied`; other errors do not end it.
+/// A wait starts when a call is sent. It ends with the client's next success or `PermissionDenied`; other errors do not
+/// end it.
 pub(crate) fn longest_gap(plan: &Plan, history: &History) -> Option<ResponseGap> {
     let mut client_by_call = BTreeMap::new();
     let mut waiting: BTreeMap<&str, (u64, u64)> = BTreeMap::new();

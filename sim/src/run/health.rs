@@ -1,5 +1,6 @@
 //! Checks that a fault-free cluster, however slow, serves every call and keeps its leader (property P22), and that
-//! maintenance causes no election (P23). [`Plan::is_healthy`] selects the plans to which these properties apply.
+//! compaction and defragmentation cause no leader election (P23). [`Plan::is_healthy`] selects the plans to which these
+//! properties apply.
 
 use gatehouse_clients::plan::Plan;
 use gatehouse_judge::record::{Event, Op, Outcome, What};
@@ -10,11 +11,11 @@ use std::collections::{BTreeMap, BTreeSet};
 /// Id of the property "a slow but fault-free cluster makes progress".
 pub(super) const SLOW_PROGRESS: &str = "P22";
 
-/// Id of the property "maintenance causes no election".
+/// Id of the property "compaction and defragmentation cause no leader election".
 const MAINTENANCE: &str = "P23";
 
-/// Returns the first violation of P22 or P23 in `events`. Returns `None` if there is none or the plan is not
-/// fault-free.
+/// Returns the first violation in `events` of P22 (a fault-free cluster serves every call and keeps its leader) or P23
+/// (maintenance causes no election). Returns `None` if there is none or the plan is not fault-free.
 pub(super) fn check(plan: &Plan, events: &[Event]) -> Option<Verdict> {
     if !plan.is_healthy() {
         return None;

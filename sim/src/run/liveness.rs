@@ -1,9 +1,9 @@
 //! The liveness check, which runs after all faults are healed and verifies that the cluster makes progress again.
 //!
-//! On every voter, a fresh login and a permitted write must succeed within [`LivenessLimits::service`]. All voters must then
-//! reach the same applied index, at which their hashes are recorded for the checker, and all learners must catch up
-//! with that index. The plan's simulated costs (latency, bandwidth, sync and CPU time) still apply, and the time limits
-//! grow with them.
+//! On every voter, a fresh login and a permitted write must succeed within [`LivenessLimits::service`]. All voters must
+//! then reach the same applied index, and the hashes of their state at that index are recorded for the checker. All
+//! learners must catch up with that index. The plan's simulated costs (latency, bandwidth, disk sync time and CPU time)
+//! still apply, and the time limits grow with them.
 //!
 //! A member that was removed, or whose data is damaged or lost, is exempt. `docs/server.md`: "A member that was removed
 //! stops by itself"; "It refuses to start with a damaged or outdated store"; "A member that has lost its data directory
@@ -24,7 +24,8 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 use tonic::Status;
 
-/// Time allowed from healing until a member serves again, for election timeouts of up to one second.
+/// Time that a member has to serve requests again after all faults are healed, in milliseconds. It applies to election
+/// timeouts of up to one second and is scaled up for longer ones.
 ///
 /// Measured over 20 seeds for each kind of fault, the first write took at most 3.0 s when both ends of a connection
 /// send keepalive pings.
@@ -32,14 +33,16 @@ const RECOVERY_MS: u64 = 5_000;
 
 /// Time allowed for all responsive members to report the same applied index.
 ///
-/// The index keeps advancing while short-lived tokens are in use and links are slow. With a limit of 7 s, one of 6,000
-/// generated plans failed.
+/// The limit is generous because the applied index keeps advancing while short-lived tokens are in use and the network
+/// is slow. With a limit of 7 s, one of 6,000 generated plans failed.
 const SAME_INDEX_MS: u64 = 60_000;
 
-/// Base timeout of a single call, after which the call is retried.
+/// Timeout of a single call of the liveness check, in milliseconds, before time for slow networks and disks is added. A
+/// call that times out is retried.
 const CALL_MS: u64 = 2_000;
 
-/// Number of round trips, each with a sync, needed for a login and a write on a new connection to a follower.
+/// Number of network round trips that a login and a write need on a new connection to a follower. The time limits allow
+/// for one disk sync per round trip.
 const CALL_ROUND_TRIPS: u64 = 8;
 
 /// Number of round trips needed to reconnect, elect a leader, find the end of a follower's log, and then log in and
@@ -49,7 +52,7 @@ const RECOVERY_ROUND_TRIPS: u64 = 12 + CALL_ROUND_TRIPS;
 /// Time limits of the liveness check, in virtual time.
 #[derive(Clone, Copy)]
 struct LivenessLimits {
-    /// Maximum time from healing until a member serves requests.
+    /// Maximum time from the healing of all faults until a member serves requests.
     service: Duration,
     /// Maximum time until all members have reported the same applied index.
     same_index: Duration,
@@ -85,7 +88,7 @@ impl LivenessLimits {
     }
 }
 
-/// Delay between two attempts.
+/// Delay before the liveness check retries a failed attempt.
 const RETRY_DELAY: Duration = Duration::from_millis(50);
 
 const INVALID_TOKEN: &str = "etcdserver: invalid auth token";
@@ -93,11 +96,12 @@ const INVALID_TOKEN: &str = "etcdserver: invalid auth token";
 /// Error message for a login when the cluster has reached its token limit.
 const TOO_MANY_REQUESTS: &str = "etcdserver: too many requests";
 
-/// Error message for a JWT that was issued just before a late auth change took effect.
+/// etcd's error message for a JWT with an outdated auth revision. The liveness check gets it if a delayed auth change
+/// takes effect just after its JWT was issued.
 const OLD_REVISION: &str = "etcdserver: revision of auth store is old";
 
-/// TTL in seconds of the JWTs that the liveness check signs itself. It outlasts the check even if member clocks are
-/// skewed.
+/// TTL in seconds of the JWTs that the liveness check signs itself. It is long enough that they do not expire during
+/// the check, even if member clocks are skewed.
 const ISSUED_TTL_S: u64 = 3_600;
 
 /// Reason why the liveness check did not pass.
@@ -110,7 +114,8 @@ pub(crate) enum LivenessFailure {
     TokenLimitReached,
 }
 
-/// Checks that every voter serves requests again, then records the members' hashes at a common applied index.
+/// Checks that every voter serves requests again, then records the hash of each member's state at a common applied
+/// index.
 ///
 /// # Errors
 /// Returns an error if a step does not succeed within its time limit, or if the plan's token limit prevents a login.
@@ -156,7 +161,7 @@ pub(crate) async fn check(context: &Arc<RunContext>) -> Result<(), LivenessFailu
     }
 }
 
-/// Client that checks whether one member serves a login and a write after healing.
+/// Client that checks whether one member serves a login and a write after all faults are healed.
 struct LivenessClient {
     context: Arc<RunContext>,
     member: u64,
@@ -208,11 +213,12 @@ impl LivenessClient {
         }
     }
 
-    /// Returns how long after healing this client may keep logging in again when its token is rejected.
+    /// Returns the period, counted from the healing of all faults, during which this client responds to a rejected
+    /// token by logging in again.
     ///
-    /// The liveness clients of all members log in as the same user. If that user may not hold one token per member,
-    /// they evict each other's tokens for as long as several are running. `docs/etcd-users.md`: "The next login ends
-    /// the token of this user that has been unused for longest".
+    /// The liveness check has one client per member, and all of them log in as the same user. If the per-user token
+    /// limit is lower than the number of members, the clients evict each other's tokens for as long as several are
+    /// running. `docs/etcd-users.md`: "The next login ends the token of this user that has been unused for longest".
     fn relogin_timeout(&self) -> Duration {
         if self.context.plan.tokens.per_user_max < self.context.cluster.size() {
             self.limits.same_index
@@ -221,7 +227,8 @@ impl LivenessClient {
         }
     }
 
-    /// Returns the JWT settings if this member only verifies JWTs, in which case the client must sign its own.
+    /// Returns the JWT settings if the target member can verify JWTs but not sign them. The client must then sign its
+    /// own JWT instead of logging in.
     fn external_jwt_config(&self) -> Option<&JwtConfig> {
         let signed = self.context.plan.cluster.signed_tokens.as_ref();
         signed.filter(|signed| signed.verify_only.contains(&self.member))
@@ -229,8 +236,8 @@ impl LivenessClient {
 
     /// Retries `op` until it succeeds, or returns `None` once the member is no longer required to serve.
     ///
-    /// Two errors are also returned as results: "authentication is not enabled", and a rejected token, after which the
-    /// caller logs in again.
+    /// Two errors are not retried but returned as a completed call: "authentication is not enabled", and a rejected
+    /// token. After a rejected token, the caller logs in again.
     async fn call_with_retries(
         &mut self,
         op: &Op,
@@ -293,7 +300,8 @@ impl LivenessClient {
     }
 }
 
-/// Records every member's hashes at the same applied index, then waits for the learners to reach that index.
+/// Records the hashes of every member's state at the same applied index, then waits for the learners to reach that
+/// index.
 ///
 /// The members need not be at that index at the same time. The cluster proposes entries of its own (token refreshes and
 /// expiries), so the index may advance before the last member is queried. All members are queried concurrently, because
@@ -389,7 +397,7 @@ fn hash_client(context: &Arc<RunContext>) -> RecordingClient {
 
 type HashResponse = (u64, RecordingClient, Result<HashKvResponse, Status>);
 
-/// Spawns one task per member that requests the member's hashes, each over its own connections.
+/// Spawns one task per member that requests the hashes of that member's state. Each task uses its own connections.
 fn request_hashes(
     callers: impl Iterator<Item = (u64, RecordingClient)>,
     token: Option<&Token>,

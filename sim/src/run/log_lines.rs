@@ -39,8 +39,8 @@ fn targets(directives: &str) -> Result<Targets, String> {
 
 /// Creates a log subscriber that writes to stderr.
 ///
-/// Call this outside the simulation thread. Otherwise the subscriber's hash tables would change the order in which that
-/// thread seeds its own.
+/// Call this outside the simulation thread. Creating the subscriber creates hash tables. On the simulation thread, that
+/// would change the random seeds of the hash tables created later, and so affect the run.
 pub fn to_stderr(directives: &str) -> Dispatch {
     to(directives, || LossyWriter(std::io::stderr()))
 }

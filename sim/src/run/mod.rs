@@ -1,8 +1,9 @@
 //! Executes one run: simulates a plan with a seed on a dedicated thread, and returns the verdict.
 //!
-//! A run has a safety phase, in which clients work and faults are injected, then the faults are healed, and a liveness
-//! phase follows. The checker then reads the history. A violation that the checker finds takes precedence over failures
-//! that the simulator detects itself (a panic, no progress, insufficient coverage).
+//! A run starts with a safety phase, in which clients make calls while faults are injected. All faults are then healed,
+//! and a liveness phase checks that the cluster serves requests again. Finally the checker reads the recorded history.
+//! A violation that the checker finds takes precedence over failures that the simulator detects itself (a panic, no
+//! progress, insufficient coverage).
 
 mod batch;
 mod cluster;
@@ -47,27 +48,30 @@ pub use crate::deprecated::run::*;
 /// Stack size of the simulation thread. The whole cluster runs on it, including deeply nested futures.
 const SIMULATION_STACK: usize = 8 << 20;
 
-/// Stack size of the checker thread, whose search recurses deeply.
+/// Stack size of the checker thread. The checker's linearizability search recurses deeply.
 const CHECKER_STACK: usize = 64 << 20;
 
-/// Settings of a run besides its plan and seed. Only `bug` may affect the trace hash.
+/// Settings of a simulation run other than its plan and seed. Only `bug` may change what happens in the run, and thus
+/// its trace hash.
 #[derive(Clone, Default)]
 pub struct Options {
     /// Planted bug to enable. With `None`, the plan's own bug is used, if it has one.
     pub bug: Option<Bug>,
-    /// Whether to ignore the scenario's own expectations and check only the general properties.
+    /// Whether to ignore the expectations written in the scenario and check only the properties that apply to every
+    /// run.
     pub general: bool,
-    /// Whether to check only the members' records and not record raft messages. This is faster, for callers that
-    /// execute many runs and need no explanation.
+    /// Whether to use the faster check, which relies on the events that members report and skips the linearizability
+    /// search. Raft messages are then not recorded either. Meant for callers that execute many runs and need no
+    /// explanation of a failure.
     pub brief: bool,
-    /// Whether to keep the lines of the trace, to find where two runs diverge.
+    /// Whether to keep a text line for every input to the trace hash, to find where two runs diverge.
     pub keep_trace: bool,
     /// Subscriber that receives the run's log, or `None` for no log.
     pub log: Option<Dispatch>,
 }
 
-/// The commit that this program was built from, as recorded in [`Header::commit`]. Build, plan and seed determine a
-/// run, so reproducing a run requires the same commit. The trace hash does not include it.
+/// Git commit that this program was built from, as recorded in [`Header::commit`]. A run is determined by the build,
+/// the plan and the seed, so reproducing it requires the same commit. The commit is not part of the trace hash.
 pub const COMMIT: Option<&str> = option_env!("GATEHOUSE_COMMIT");
 
 /// Result of a finished run, with its verdict and history.
@@ -81,7 +85,7 @@ pub struct Run {
     pub bug: Option<&'static str>,
     /// Verdict of the checker, or a failure that the simulator detected itself.
     pub verdict: Verdict,
-    /// Hash of the run's trace, for checking determinism.
+    /// Hash of all events of the run. Two runs with the same plan and seed must have the same hash.
     pub trace_hash: u64,
     /// Number of calls that the clients made.
     pub ops: u64,
@@ -89,11 +93,12 @@ pub struct Run {
     pub virtual_time: Duration,
     /// Real duration of the run, including the checker.
     pub wall_time: Duration,
-    /// Lines of the trace that were hashed. Empty unless `keep_trace` was set.
+    /// One text line per input to the trace hash. Empty unless `keep_trace` was set.
     pub trace: Vec<String>,
-    /// Hit counts of each delay window, and of each coverage point in [`marks`].
+    /// Coverage counters of the run: how often the server reached each delay window, and how often each coverage point
+    /// (a rare situation listed in [`marks`]) occurred.
     pub marks: Marks,
-    /// Measured time for revocations to reach every member, as observed by serializable reads.
+    /// Measurement of how long serializable reads were still allowed after the caller's access had been revoked.
     pub staleness: Staleness,
     /// History of the run, as read by the checker.
     pub history: History,
@@ -109,7 +114,8 @@ impl Run {
     }
 }
 
-/// Property names for the failures that the simulator detects itself, used in verdicts like the checker's properties.
+/// Name that a verdict reports as its property when the run panicked. Failures that the simulator detects itself have
+/// such names in place of a checker property id.
 const PANIC: &str = "panic";
 const PROGRESS: &str = "P17";
 const DURABILITY: &str = "P11";
@@ -182,8 +188,8 @@ pub fn run(plan: &Arc<Plan>, seed: u64, options: &Options) -> Run {
     }
 }
 
-/// Runs the simulation on a fresh thread, because thread-local RNGs and hash tables left by an earlier run would change
-/// this one.
+/// Runs the simulation on a fresh thread. On a reused thread, the thread-local RNGs and hash tables left by an earlier
+/// run would affect this run.
 fn simulate(
     plan: &Arc<Plan>,
     seed: u64,
@@ -264,7 +270,8 @@ async fn run_phases(
     PhaseResults { setup, liveness }
 }
 
-/// Runs the clients and injects the faults until every client has finished.
+/// Runs the first phase of a run, in which clients make calls while faults are injected. Returns when every client has
+/// finished.
 async fn run_safety_phase(context: &Arc<RunContext>) {
     let faults = faults::start(context);
     let machine = context.cluster.clients();
@@ -288,7 +295,8 @@ async fn run_safety_phase(context: &Arc<RunContext>) {
     }
 }
 
-/// Returns the failure that the simulator detected itself, if any, regardless of the scenario's expectations.
+/// Returns a verdict for a failure that the simulator detected without the checker, such as a panic or a lack of
+/// progress. The scenario's own expectations are not considered.
 fn simulator_failure(
     plan: &Plan,
     phase_results: &thread::Result<PhaseResults>,
@@ -371,7 +379,7 @@ fn no_progress_verdict(plan: &Plan, sentence: String) -> Verdict {
     }
 }
 
-/// Returns a violation for the first response that contradicts the `expect` of its step.
+/// Returns a violation for the first response that differs from the `expect` field of the plan step that made the call.
 fn unmet_step_expectation(options: &Options, record: &RecordedRun) -> Option<Verdict> {
     match record.unmet_expectations.first() {
         Some((call, sentence)) if !options.general => Some(Verdict {
@@ -382,8 +390,8 @@ fn unmet_step_expectation(options: &Options, record: &RecordedRun) -> Option<Ver
     }
 }
 
-/// Returns the verdict for a run that panicked: stuck if the runtime hit its time limit or deadlocked, and a violation
-/// if the server or the harness panicked.
+/// Returns the verdict for a run that panicked. The verdict is "stuck" if madsim panicked because of its time limit or
+/// a deadlock, and "violation" if the server or the simulator's own code panicked.
 fn panic_verdict(plan: &Plan, payload: &(dyn Any + Send)) -> Verdict {
     let text = payload.downcast_ref::<String>().map(String::as_str);
     let text = text
@@ -443,8 +451,8 @@ fn failure_verdict(kind: VerdictKind, property: &str, sentence: String) -> Verdi
     }
 }
 
-/// Runs the checker on a thread with a stack large enough for its search. If the checker panics, the verdict is
-/// undecided.
+/// Runs the checker on a thread whose stack is large enough for the linearizability search. If the checker panics, the
+/// verdict is "undecided".
 fn run_checker(history: &History, brief: bool) -> Judgement {
     let check = if brief { assess_briefly } else { assess };
     let failed = |sentence: String| Judgement {

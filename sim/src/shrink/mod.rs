@@ -1,11 +1,11 @@
 //! Minimises a failing plan while preserving its failure.
 //!
-//! The minimiser removes large chunks first, then ever smaller ones, and then simplifies what is left. The result
-//! contains little more than the failure needs.
+//! The minimiser first removes large chunks of the plan, then ever smaller ones, and then simplifies what is left. The
+//! result contains little more than is needed to cause the failure.
 //!
 //! Removing a part of the plan shifts the random values that a seed produces, so the same seed may miss a race that
 //! still exists. Each candidate plan is therefore tried with one seed at first, and with several once runs are short.
-//! The plan keeps the seed that fails.
+//! The minimised plan stores the seed with which it fails.
 
 mod removal;
 mod signature;
@@ -24,8 +24,8 @@ use std::time::{Duration, Instant};
 
 pub use crate::deprecated::shrink::*;
 
-/// Number of seeds tried per candidate plan in each phase. The second phase starts when the first makes no more
-/// progress.
+/// Number of seeds tried per candidate plan in each of the two phases of minimisation. The second phase starts when the
+/// first cannot make the plan any smaller.
 const SEEDS_PER_PHASE: [u64; 2] = [1, 5];
 
 /// Default time limit for minimising a plan. Most plans need less.
@@ -106,7 +106,7 @@ struct PlanMinimiser<'s> {
     plan: Plan,
     /// Failing run of `plan`.
     run: Run,
-    /// Signature of the original failure, which every smaller plan must reproduce.
+    /// Identifying features of the original failure. A smaller plan is accepted only if it fails with the same ones.
     signature: FailureSignature,
     options: Options,
     jobs: usize,
@@ -128,7 +128,8 @@ impl PlanMinimiser<'_> {
         }
     }
 
-    /// Tries every removal and simplification. Returns `true` if the plan got smaller and there is time left.
+    /// Tries every removal and simplification on the plan, running each candidate with `seeds` seeds. Returns `true` if
+    /// the plan got smaller and there is time left.
     fn round(&mut self, seeds: u64) -> bool {
         let mut progressed = false;
         for section in removal::SECTIONS {
@@ -144,8 +145,8 @@ impl PlanMinimiser<'_> {
         progressed && !(self.is_out_of_time)()
     }
 
-    /// Repeatedly replaces the plan with the next failing plan that `candidates` derives from it. Returns whether the
-    /// plan was replaced.
+    /// Calls `candidates` to derive smaller plans from the current plan, and adopts the next one that still fails.
+    /// Repeats this until no candidate is left. Returns whether any candidate was adopted.
     fn pass(&mut self, seeds: u64, candidates: impl Fn(&Plan) -> Vec<Plan>) -> bool {
         let mut from = 0;
         let mut progressed = false;
@@ -159,7 +160,8 @@ impl PlanMinimiser<'_> {
         progressed
     }
 
-    /// Adopts the first of `plans`, starting at index `from`, that reproduces the failure, and returns its index.
+    /// Finds the first plan in `plans[from..]` that reproduces the failure, makes it the current plan, and returns its
+    /// index.
     fn adopt_first_failing(&mut self, plans: &[Plan], from: usize, seeds: u64) -> Option<usize> {
         let valid = plans.iter().enumerate().skip(from);
         let valid = valid.filter(|(_, plan)| **plan != self.plan && plan.check().is_ok());
@@ -196,7 +198,8 @@ impl PlanMinimiser<'_> {
         Some(*number)
     }
 
-    /// Whether `run` has the same failure signature as the original run.
+    /// Whether `run` fails in the same way as the original run: with the same verdict kind, property and kind of call
+    /// or message.
     fn has_same_failure(&self, run: &Run) -> bool {
         FailureSignature::of(run) == self.signature
     }

@@ -15,7 +15,8 @@ pub(super) enum PlanSection {
     Setup,
 }
 
-/// All sections of a plan, starting with those whose removal shortens a run most.
+/// All lists in a plan from which the minimiser removes elements, starting with those where a removal shortens a run
+/// most.
 pub(super) const SECTIONS: [PlanSection; 5] = [
     PlanSection::Clients,
     PlanSection::Faults,
@@ -76,8 +77,8 @@ fn remove_range<T>(list: &mut Vec<T>, removed: &Range<usize>) {
     });
 }
 
-/// Removes references to labels that no longer exist: waits for such a label are cleared, and steps that use its token
-/// are removed.
+/// Removes references to labelled steps that no longer exist. Waits for such a step are cleared, and steps that use the
+/// auth token from such a step are removed.
 fn remove_dangling_references(plan: &mut Plan) {
     loop {
         let steps = plan.clients.iter().flat_map(|client| &client.steps);

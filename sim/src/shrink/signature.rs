@@ -1,5 +1,5 @@
-//! The signature of a failure, which a plan must preserve while it is minimised. Comparing only the property is not
-//! enough: a shorter failure of the same property is often a different bug.
+//! The signature of a failure: the features that must stay the same while a plan is minimised. Comparing only the
+//! violated property is not enough, because a smaller plan may violate the same property through a different bug.
 
 use crate::run::Run;
 use gatehouse_judge::record::{Outcome, What};
@@ -16,7 +16,7 @@ pub(super) struct FailureSignature {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum FailureSubject {
-    /// The operation name of the first call in the verdict, and the call's error message if it was rejected.
+    /// Operation name of the first call that the verdict refers to, and that call's error message if it was rejected.
     Call(&'static str, Option<String>),
     /// The start of the verdict's message, without digits. Used when the verdict names no call.
     Message(String),

@@ -9,7 +9,7 @@ use gatehouse_judge::record::Op;
 /// Function that returns candidate plans, each of which differs from the given plan by one simplification.
 type Simplifier = fn(&Plan) -> Vec<Plan>;
 
-/// All simplifiers, in the order in which they are tried.
+/// All functions that simplify a plan, in the order in which the minimiser tries them.
 pub(super) const SIMPLIFIERS: [Simplifier; 5] = [
     simplify_settings,
     halve_all_times,

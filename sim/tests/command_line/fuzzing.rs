@@ -45,7 +45,7 @@ fn failing_generated_plan_is_saved_and_replays_without_a_seed_argument() {
     assert_eq!(json_lines(&again)[0]["trace_hash"], found["trace_hash"]);
 }
 
-/// The checker's descriptions of the v2 API anomalies that `docs/v2.md` lists as possible in etcd.
+/// Phrases with which the checker describes each v2 API anomaly that `docs/v2.md` lists as possible in etcd.
 const V2_ANOMALIES: [&str; 7] = [
     "a read was decided by outdated permissions",
     "a write was decided by outdated permissions",
@@ -107,7 +107,7 @@ fn invalid_arguments_for_generated_plans_exit_2() {
     }
 }
 
-/// Arguments that select JSON output and a planted bug that many generated plans detect.
+/// Command-line arguments that select JSON output and enable a planted bug that many generated plans detect.
 const BUG_ARGS: [&str; 4] = ["--bug", "range-merge-edges/b", "--format", "json"];
 
 #[test]

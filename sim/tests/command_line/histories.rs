@@ -1,5 +1,5 @@
-//! Command-line tests for history files, including those of other systems: detection of the model, and checking many
-//! files at once.
+//! Command-line tests for the checking of history files, including those of other systems. They cover the detection of
+//! the data model (such as a register) and the checking of many files at once.
 
 use super::{SINGLE, assert_rejected, command, json_lines, simulate, stderr, stdout};
 use std::io::Write as _;

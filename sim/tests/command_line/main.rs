@@ -10,8 +10,8 @@ mod histories;
 use std::path::Path;
 use std::process::{Command, Output};
 
-/// Builds a `gatehouse-sim` command that runs in the repository root. Subcommands that save histories write them to
-/// `report`.
+/// Builds a `gatehouse-sim` command that runs in the repository root. Subcommands that save histories write them to the
+/// directory `report`.
 fn command(report: &Path, arguments: &[&str]) -> Command {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
     let mut command = Command::new(env!("CARGO_BIN_EXE_gatehouse-sim"));
@@ -497,7 +497,7 @@ fn fifos_sockets_devices_and_directories_are_rejected_without_blocking() {
     assert_eq!(child.wait().unwrap().code(), Some(0));
 }
 
-/// Short argument lists for the commands, each of which produces output on stdout.
+/// Command lines that print to stdout, for testing how each command handles a closed or full stdout.
 const COMMANDS_WITH_OUTPUT: [&[&str]; 7] = [
     &["run", SINGLE, "--seed", "1"],
     &["replay", SINGLE, "--seed", "1"],

@@ -14,7 +14,7 @@ use tonic_health::pb::health_check_response::ServingStatus;
 use tonic_health::pb::health_server::{Health, SERVICE_NAME};
 use tonic_health::pb::{HealthCheckRequest, HealthCheckResponse};
 
-/// Service name that means the server as a whole. As in etcd, it is the only known name.
+/// Service name with which a health request asks about the server as a whole. As in etcd, no other name is known.
 const WHOLE_SERVER: &str = "";
 
 const CHECK: RpcMethod = RpcMethod::of(SERVICE_NAME, "Check");

@@ -26,8 +26,8 @@ use std::sync::Arc;
 use tonic::{Request, Response, Status, Streaming};
 use tonic_health::pb::health_server::HealthServer;
 
-/// Number of bytes by which a gRPC message may exceed `max_request_bytes`, which limits the resulting log entry. The
-/// value is etcd's.
+/// Number of bytes by which a gRPC message may be larger than `max_request_bytes`. That limit applies to the resulting
+/// log entry, not to the gRPC message. etcd allows the same overhead.
 const WIRE_OVERHEAD_BYTES: usize = 512 * 1024;
 
 /// Metadata keys that may hold the auth token, in order of precedence. etcd's clients use the first, HTTP clients the
@@ -105,7 +105,8 @@ async fn open_stream(
     }
 }
 
-/// Resolves a service and RPC name to its `RpcMethod` in the call metrics, at compile time.
+/// Looks up the `RpcMethod` under which the metrics count calls of an RPC, given the service and RPC names. The lookup
+/// happens at compile time.
 macro_rules! method {
     ($pb:ident::$server:ident, $rpc:literal) => {
         const { RpcMethod::of($pb::$server::SERVICE_NAME, $rpc) }

@@ -1,7 +1,8 @@
 //! Maps errors to gRPC statuses. This is the only file that names gRPC codes.
 //!
 //! etcd's clients recognise errors by their text, so the texts are part of the protocol (see etcd's
-//! `api/v3rpc/rpctypes/error.go`). Errors without an entry there are sent with code `Unknown` and their bare text.
+//! `api/v3rpc/rpctypes/error.go`). Errors that etcd does not list in that file are sent with code `Unknown` and their
+//! plain error text.
 
 use crate::api::service::error::{ApiError, QueueError, RequestError};
 use crate::credential::passwords::PasswordError;
@@ -13,8 +14,8 @@ use tonic::{Code, Status};
 /// The gRPC code and message that a client receives for an error.
 type CodeAndText = (Code, &'static str);
 
-/// Returns the gRPC status for a failed call. For an internal error, the client only gets `request_id`, under which the
-/// cause is logged.
+/// Returns the gRPC status for a failed call. For an internal error, the status contains only `request_id`, with which
+/// an operator can find the cause in the log.
 pub(super) fn status(error: &ApiError, request_id: &str) -> Status {
     match code_and_text(error) {
         Some((code, text)) => Status::new(code, text),
@@ -81,8 +82,9 @@ fn code_and_text(error: &ApiError) -> Option<CodeAndText> {
     }
 }
 
-/// Code and text for an overloaded member. etcd defines a specific code for this error but sends `Unknown`, because its
-/// error table lists the client-side error instead.
+/// gRPC code and text for an overloaded member. The code is `Unknown` because that is what etcd sends. etcd defines a
+/// more specific code but does not use it, because its error table lists the client-side form of this error instead of
+/// the server's.
 const TOO_MANY_REQUESTS: CodeAndText = (Code::Unknown, "etcdserver: too many requests");
 
 fn map_request_error(error: RequestError) -> CodeAndText {
@@ -122,7 +124,7 @@ fn map_request_error(error: RequestError) -> CodeAndText {
     (Code::InvalidArgument, text)
 }
 
-/// Maps lock and election errors. etcd defines texts for them but no gRPC codes.
+/// Returns the gRPC code and text for a lock or election error. etcd defines texts for these errors but no gRPC codes.
 fn map_queue_error(error: QueueError) -> CodeAndText {
     let text = match error {
         QueueError::SessionExpired => "mutex: session is expired",
@@ -165,7 +167,7 @@ fn map_node_error(error: &NodeError) -> CodeAndText {
     }
 }
 
-/// Maps the errors of membership changes.
+/// Returns the gRPC code and text for a rejected membership change.
 fn map_membership_error(error: &ApplyError) -> CodeAndText {
     let text = match error {
         ApplyError::MemberNotFound => return (Code::NotFound, "etcdserver: member not found"),
@@ -178,7 +180,7 @@ fn map_membership_error(error: &ApplyError) -> CodeAndText {
     (Code::FailedPrecondition, text)
 }
 
-/// Maps the errors of requests that an active alarm blocks.
+/// Returns the gRPC code and text for a request that was rejected because an alarm is active.
 fn map_alarm_error(error: &ApplyError) -> CodeAndText {
     match error {
         ApplyError::NoSpace => (

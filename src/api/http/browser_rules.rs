@@ -1,6 +1,6 @@
-//! Protection against requests from web pages. Any page can make a browser send requests to a member that only the
-//! browser can reach. Two rules limit this: which origins may read responses (CORS), and which host names may be used
-//! to reach the member.
+//! Protection against requests from web pages. Any web page can make a browser send requests to a member, even one on a
+//! private network that the page's author cannot reach. Two rules limit this: which origins may read responses (CORS),
+//! and which host names may be used to reach the member.
 
 use super::response::plain;
 use axum::extract::{Request, State};
@@ -29,8 +29,8 @@ pub(crate) struct BrowserRules {
     pub(crate) hosts: Vec<String>,
 }
 
-/// State of the browser middleware: the rules, and whether the listener uses TLS. With TLS, the host check is skipped,
-/// because the client detects a name that does not match the certificate.
+/// State of the middleware that checks origins and host names: the allow lists, and whether the listener uses TLS. With
+/// TLS, the host name check is skipped, because the client itself detects a name that does not match the certificate.
 pub(super) type BrowserRulesState = (Arc<BrowserRules>, bool);
 
 /// Middleware that rejects requests which violate the host or origin rules, and adds CORS headers to responses for

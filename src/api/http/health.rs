@@ -102,8 +102,8 @@ async fn report_single_check(
     }
 }
 
-/// Runs all checks of `probe`, or just `only`. It continues after a failure, so that the response lists every failed
-/// check.
+/// Runs the health checks of the endpoint `probe` (`/livez` or `/readyz`) and builds the response. If `only` is set,
+/// just that check runs. A failed check does not stop the others, so that the response lists every failure.
 async fn report(
     api: &Api,
     probe: HealthProbe,

@@ -32,7 +32,8 @@ pub(super) fn router(api: Arc<Api>, services: Option<Router>, v2: Option<V2Auth>
     routes.layer(from_fn(clean_path::redirect))
 }
 
-/// Adds middleware that enforces the host and CORS `rules`.
+/// Adds middleware that enforces `rules`: the allowed CORS origins and the allowed host names. `secure` says whether
+/// the listener uses TLS.
 pub(super) fn with_browser_rules(router: Router, rules: Arc<BrowserRules>, secure: bool) -> Router {
     router.layer(from_fn_with_state(
         (rules, secure),
@@ -62,7 +63,8 @@ async fn metrics(State(api): State<Arc<Api>>) -> Response {
     response::metrics(api.metrics())
 }
 
-/// Handles `/version`. It includes etcd version numbers, because clients use them to choose which API to call.
+/// Handles `/version`. The response includes etcd version numbers, because clients use them to choose which API to
+/// call.
 async fn version(State(api): State<Arc<Api>>) -> Response {
     let (server, cluster) = (api.version(), api.cluster_version());
     let versions = serde_json::json!({

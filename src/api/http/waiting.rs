@@ -1,5 +1,5 @@
-//! Endpoints of a member that waits for its peers before its first start. They report that the member is alive and why
-//! it does not serve yet.
+//! HTTP endpoints of a new member that is still waiting for its peers before it starts for the first time. They report
+//! that the member is alive and why it does not serve yet.
 
 use super::gateway;
 use super::response::{self, json, plain};
@@ -12,7 +12,8 @@ use axum::routing::any;
 use http::{StatusCode, header};
 use tonic::Status;
 
-/// Builds the router of a member that waits for its first start. `reason` describes which peers it is waiting for.
+/// Builds the HTTP router that a new member uses while it waits for its peers, before it starts for the first time.
+/// `reason` describes which peers it is waiting for.
 pub(crate) fn waiting_router(reason: WatchedValue<String>, own_version: Version) -> Router {
     Router::new()
         .route("/version", any(async move || version(own_version)))
@@ -37,7 +38,8 @@ fn version(own: Version) -> Response {
     json(StatusCode::OK, &versions)
 }
 
-/// Handles `/metrics` for a member that has no store yet. It reports only `etcd_server_has_leader`, which alerts need.
+/// Handles `/metrics` for a member that has no store yet. It reports only `etcd_server_has_leader`, because alerting
+/// rules depend on that metric.
 async fn metrics() -> Response {
     response::metrics("# TYPE etcd_server_has_leader gauge\netcd_server_has_leader 0\n".to_owned())
 }

@@ -1,8 +1,8 @@
 //! Rejects calls that the member cannot serve in its current state.
 //!
-//! A learner serves only Status and serializable reads. A client can also require a leader
-//! (`clientv3.WithRequireLeader`), because a member without one becomes stale. Such a member rejects that client's
-//! calls and ends its streams (see etcd's `server/etcdserver/api/v3rpc/interceptor.go`).
+//! A learner serves only Status and serializable reads. A client can also require that the member has a leader
+//! (`clientv3.WithRequireLeader`), because a member without a leader becomes stale. While the member has no leader, it
+//! rejects that client's calls and ends its streams (see etcd's `server/etcdserver/api/v3rpc/interceptor.go`).
 
 use super::Api;
 use super::call::Call;
@@ -12,13 +12,14 @@ use crate::state::MemberRole;
 use std::future::pending;
 use tokio::time::sleep;
 
-/// Number of consecutive checks, one election timeout apart, that must find no leader before streams that require one
-/// are closed. Reopening a stream costs a client more than retrying a call, and most elections finish sooner.
+/// Number of consecutive checks that must find no leader before the member closes the streams of clients that require a
+/// leader. The checks are one election timeout apart. The member waits because reopening a stream costs a client more
+/// than retrying a call, and most elections finish within that time.
 const LEADERLESS_CHECKS_MAX: u32 = 3;
 
 impl Api {
-    /// Delays a call while the member is starting, and rejects it if the member cannot serve it. Every v3 call passes
-    /// through here first.
+    /// Admits a call: waits while the member is still starting, then rejects the call if the member cannot serve it.
+    /// Every v3 call passes through here first.
     ///
     /// # Errors
     /// Returns [`ApiError::Learner`] if a learner cannot serve the RPC, [`NodeError::NoLeader`] if the call requires a
@@ -56,7 +57,8 @@ impl Api {
         own.is_some_and(|own| own.role == MemberRole::Learner)
     }
 
-    /// Waits until the member has had no leader for long enough to close the streams that require one.
+    /// Waits until the member has had no leader for several election timeouts. Streams that require a leader are then
+    /// closed.
     async fn wait_for_leader_loss(&self) {
         let mut leaderless_checks = 0;
         while leaderless_checks < LEADERLESS_CHECKS_MAX {

@@ -1,6 +1,6 @@
-//! The Auth service and its seventeen RPCs. Changes are proposed as log entries, and reads are answered from one view
-//! after a ReadIndex. Passwords are hashed here, before anything is proposed, so a plaintext password never reaches the
-//! log.
+//! The Auth service and its seventeen RPCs. Changes are proposed as log entries. Reads wait for a ReadIndex and are
+//! then answered from the state at a single applied index. Passwords are hashed here, before anything is proposed, so a
+//! plaintext password never reaches the log.
 
 use super::Api;
 use super::call::Call;
@@ -290,8 +290,8 @@ impl Api {
         }
     }
 
-    /// Waits for a ReadIndex and resolves the caller. Returns the caller and the view from which to answer a
-    /// linearizable read.
+    /// Waits for a ReadIndex and identifies the caller. Returns the caller and the read view (the state at one applied
+    /// index) from which to answer a linearizable read.
     pub(super) async fn resolve_linearizable(
         &self,
         call: &Call,
@@ -310,8 +310,10 @@ impl Api {
         Ok(self.passwords.hash(password, call.deadline()).await?)
     }
 
-    /// Decodes the hash that a client sent instead of a password. An invalid hash is rejected with etcd's error, but
-    /// only where etcd would decode it: after the admin check, and for an existing user that has a password.
+    /// Decodes the base64 password hash that a client sent instead of a password.
+    ///
+    /// If the encoding is invalid, errors are returned in etcd's order: the caller must be an admin, the user must
+    /// exist, and only then is the hash rejected. For a user without a password, the invalid hash is ignored.
     async fn decode_client_hash(
         &self,
         call: &Call,

@@ -9,8 +9,8 @@ use std::time::Duration;
 use tokio::time::Instant;
 use tracing::{debug, error};
 
-/// Maximum length of an `x-request-id`, in bytes. A longer id is ignored, because ids are copied into logs and
-/// histories.
+/// Maximum length of an `x-request-id`, in bytes. A longer id is ignored, because ids are copied into logs and into the
+/// simulator's histories.
 const REQUEST_ID_BYTES_MAX: usize = 64;
 
 /// Credentials and options that a client sends with a call. It has no `Debug` because it holds a token.
@@ -41,7 +41,7 @@ pub(in crate::api) struct Call {
     needs_leader: bool,
     /// Time at which the call fails with a timeout.
     deadline: Instant,
-    /// The user that the call was resolved to, for the log line.
+    /// Name of the user who makes the call, once known. It is kept for the call's log line.
     user: OnceLock<UserName>,
 }
 
@@ -71,8 +71,7 @@ impl Call {
         self.needs_leader
     }
 
-    /// Whether the member implements this RPC by making KV and lease requests of its own, as it does for locks and
-    /// elections.
+    /// Whether this is a lock or election RPC, which the member implements by making KV and lease requests of its own.
     pub(super) fn is_composite(&self) -> bool {
         matches!(
             self.rpc,

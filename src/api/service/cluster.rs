@@ -1,5 +1,5 @@
-//! The Cluster service: lists and changes members. Like any other write, a change is checked at its log position. The
-//! id of a new member is generated here.
+//! The Cluster service: lists and changes members. Like any other write, a membership change is checked when its log
+//! entry is applied. The id of a new member is generated here.
 
 use super::Api;
 use super::call::Call;
@@ -11,8 +11,8 @@ use crate::state::{AuthRequirement, MemberAdd, MemberOp, Op, Response as Applied
 use crate::wire::member_record_to_pb;
 
 impl Api {
-    /// Lists the members. Unless the request is linearizable, it is answered from the local view and so works without a
-    /// leader.
+    /// Lists the members. Unless the request is linearizable, it is answered from this member's local state and so
+    /// works without a leader.
     pub(in crate::api) async fn member_list(
         &self,
         call: &Call,

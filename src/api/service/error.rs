@@ -7,7 +7,7 @@ use crate::node::NodeError;
 use crate::state::{ApplyError, ReadError, ValueError};
 use crate::wire::request::MalformedRequest;
 
-/// An invalid request. Every member rejects it, regardless of the caller.
+/// Reason why a request is invalid in itself. Every member rejects such a request, regardless of the caller.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum RequestError {
     /// The key is empty.
@@ -22,8 +22,8 @@ pub(crate) enum RequestError {
     /// The sort order or sort target is unknown.
     #[error("invalid sort option")]
     InvalidSortOption,
-    /// A comparison has an unknown result or target. etcd treats such a comparison as true. Gatehouse rejects it, so
-    /// that a typo cannot trigger a transaction's success branch.
+    /// A compare condition of a transaction has an unknown `result` or `target`. etcd treats such a condition as true.
+    /// Gatehouse rejects it, so that a typo cannot trigger the transaction's success branch.
     #[error("invalid compare option")]
     InvalidCompareOption,
     /// A transaction has more operations than `--max-txn-ops` allows, or is nested too deeply.
@@ -50,7 +50,7 @@ pub(crate) enum RequestError {
     /// The request cancels a downgrade, but none is in progress.
     #[error("no inflight downgrade job")]
     NoDowngrade,
-    /// The request has an unknown action.
+    /// A Downgrade request has an unknown `action`.
     #[error("unknown method")]
     UnknownMethod,
     /// A `RangeStream` request asks for an order other than ascending by key.
@@ -67,13 +67,14 @@ pub(crate) enum RequestError {
 /// Error of a lock or election call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum QueueError {
-    /// The waiter's key was deleted, either directly or because its lease ended.
+    /// The key that holds the client's place in the lock or election queue was deleted, either directly or because its
+    /// lease ended.
     #[error("session is expired")]
     SessionExpired,
-    /// The caller is not the leader of the election.
+    /// The caller does not currently hold the leadership of the election (in the Election service, not raft).
     #[error("not leader")]
     NotLeader,
-    /// The election has no leader.
+    /// No candidate currently leads the election (in the Election service, not raft).
     #[error("no leader")]
     NoLeader,
 }
@@ -99,8 +100,8 @@ pub(crate) enum ApiError {
     /// This member is a learner, and learners do not serve this RPC.
     #[error("rpc not supported for learner")]
     Learner,
-    /// The member installed a snapshot with auth changes while the watch was open. Clients resume the watch, which
-    /// checks the permission again.
+    /// The watch was interrupted because the member installed a snapshot that contains auth changes. Clients then
+    /// reopen the watch, which checks their permission again.
     #[error("watch interrupted by a snapshot with auth changes; open it again")]
     WatchInterrupted,
     /// A login reached a member that can verify JWTs but has no key to sign them.
@@ -146,8 +147,8 @@ impl From<LoginError> for ApiError {
     }
 }
 
-/// Validation normally rejects malformed requests first. This conversion returns the same error if validation misses
-/// one.
+/// Converts a `MalformedRequest` to the error that request validation returns for the same defect. Validation normally
+/// rejects such a request first, so this is only a fallback.
 impl From<MalformedRequest> for ApiError {
     fn from(error: MalformedRequest) -> ApiError {
         ApiError::Request(match error {

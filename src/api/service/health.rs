@@ -24,7 +24,7 @@ pub(in crate::api) enum HealthCheck {
     NonLearner,
 }
 
-/// A health endpoint that runs a group of checks.
+/// A health endpoint (`/livez` or `/readyz`), each of which runs a group of health checks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::api) enum HealthProbe {
     /// Liveness probe (`/livez`). If it fails, a restart may help.
@@ -48,7 +48,7 @@ impl HealthProbe {
         }
     }
 
-    /// Returns etcd's name for the probe.
+    /// Returns etcd's name for this health endpoint.
     pub(super) fn name(self) -> &'static str {
         match self {
             HealthProbe::Live => "livez",
@@ -58,7 +58,7 @@ impl HealthProbe {
 }
 
 impl HealthCheck {
-    /// Returns etcd's name for the check.
+    /// Returns etcd's name for this health check.
     pub(in crate::api) fn name(self) -> &'static str {
         match self {
             HealthCheck::DataCorruption => "data_corruption",
@@ -75,14 +75,14 @@ impl Api {
         self.health_checks.all.add(is_healthy);
     }
 
-    /// Whether the gRPC health service reports the member as serving. It does not until the member has caught up, nor,
-    /// if so configured, during defragmentation.
+    /// Whether the gRPC health service reports the member as serving. This is false until the member has caught up
+    /// after its start. If so configured, it is also false during defragmentation.
     pub(in crate::api) fn is_serving(&self) -> bool {
         self.has_caught_up() && !(self.not_serving_during_defrag && self.node.defragments().get())
     }
 
-    /// Waits until the serving status differs from `last_reported`, the status last reported, and returns the new one. Returns
-    /// `None` if the member stops first.
+    /// Waits until the member's gRPC health status (serving or not) differs from `last_reported`, and returns the new
+    /// status. Returns `None` if the member stops first.
     pub(in crate::api) async fn wait_for_serving_change(
         &self,
         last_reported: Option<bool>,
@@ -98,7 +98,7 @@ impl Api {
         Some(!(pauses && is_defragmenting))
     }
 
-    /// Runs `check` as part of `probe` and records the result in the metrics.
+    /// Runs one health check for the endpoint `probe` (`/livez` or `/readyz`) and records the result in the metrics.
     ///
     /// # Errors
     /// Returns the reason why the check failed.
@@ -121,7 +121,8 @@ impl Api {
         result
     }
 
-    /// Returns the recorded results of `check` within `probe`.
+    /// Returns the metrics that count the results of `check` when it runs for the endpoint `probe` (`/livez` or
+    /// `/readyz`).
     pub(super) fn check_results(&self, probe: HealthProbe, check: HealthCheck) -> &CheckResults {
         &self.health_checks.probes[probe as usize][check as usize]
     }

@@ -1,5 +1,5 @@
-//! Resolves a call's credentials to a [`Caller`], which goes into the log entry of a write or is used to check a read.
-//! Permissions are checked in `state`.
+//! Resolves a call's credentials to a [`Caller`]. For a write, the caller is stored in the log entry. For a read, it is
+//! used in the permission check. The permission checks themselves are in `state`.
 //!
 //! A simple token ends with the log index of its login. A member that has not applied that index yet catches up first,
 //! so it never rejects a token merely because it is lagging.
@@ -16,16 +16,19 @@ use crate::state::{ApplyError, Caller, Credential, Identity, UserName};
 use std::sync::Arc;
 use tokio::time::Instant;
 
-/// A resolved caller, with the view in which its credential was verified.
+/// The identity behind a call, with the read view (the state at one applied index) in which its credential was
+/// verified.
 pub(in crate::api) struct ResolvedCaller {
     /// The identity that makes the call.
     pub(in crate::api) caller: Caller,
-    /// The view in which the credential was verified. It is at least as recent as the view passed to `resolve`.
+    /// Read view (the state at one applied index) in which the credential was verified. It is at least as recent as the
+    /// one passed to `resolve`.
     pub(in crate::api) view: Arc<View>,
 }
 
 impl Api {
-    /// Resolves the call's credentials to a caller, using `view` or a more recent one.
+    /// Identifies the caller from the call's credentials. They are looked up in the state `view`, or in a more recent
+    /// state if the member must catch up first.
     ///
     /// # Errors
     /// Returns [`ApplyError::InvalidAuthToken`] for an invalid token while auth is enabled. Returns a [`NodeError`] if
@@ -77,8 +80,8 @@ impl Api {
         Ok(ResolvedCaller { caller, view })
     }
 
-    /// Resolves a call that has no token. With `--client-cert-auth`, the caller is the CN of the client certificate.
-    /// Otherwise it is anonymous.
+    /// Identifies the caller of a call that has no token. With `--client-cert-auth`, the caller is the user named by
+    /// the CN of the client certificate. Otherwise the caller is anonymous.
     fn resolve_certificate(&self, call: &Call, view: Arc<View>) -> ResolvedCaller {
         let common_name = call
             .certificate()
@@ -142,8 +145,9 @@ impl Api {
         })
     }
 
-    /// Waits for a view that includes log index `index`. Returns `None` if the cluster has not committed that index, in
-    /// which case no token can have been issued at it.
+    /// Waits until this member has applied log index `index`, and returns a read view of the resulting state. Returns
+    /// `None` if the cluster has not committed that index, in which case no login can have issued a token at that
+    /// index.
     async fn catch_up(
         &self,
         index: u64,
@@ -163,12 +167,13 @@ impl Api {
         self.node.wait_applied(index, deadline).await.map(Some)
     }
 
-    /// Reports to the observer that `call` is checked and answered on `view`.
+    /// Notifies the observer (the simulator's event hook) that `call` is authorised and answered from the state `view`.
     pub(in crate::api) fn report_served(&self, call: &Call, view: &View) {
         self.report_served_at(call, view.applied_index());
     }
 
-    /// Reports to the observer that `call` is checked and answered at applied index `index`.
+    /// Notifies the observer (the simulator's event hook) that `call` is authorised and answered from the state at
+    /// applied index `index`.
     pub(super) fn report_served_at(&self, call: &Call, index: u64) {
         self.node.observer().observe(ObservedEvent::Served {
             call: call.id(),

@@ -1,5 +1,5 @@
-//! The KV service. A write is checked at its log position. A read is checked and answered on a single view, and a
-//! linearizable read first waits for a ReadIndex.
+//! The KV service. A write is authorised when its log entry is applied. A read is authorised and answered from the same
+//! immutable state, and a linearizable read first waits for a ReadIndex.
 
 use super::Api;
 use super::call::Call;
@@ -91,9 +91,9 @@ impl Api {
         Ok(response::txn_response(header, done))
     }
 
-    /// Compacts the key history up to a revision. With `physical`, the response waits until this member has removed the
-    /// old versions from its store. It also waits if the store is at its quota, because the caller's next steps are to
-    /// disarm the alarm and to write.
+    /// Compacts the key history up to a revision. With `physical`, the response is delayed until this member has
+    /// removed the old versions from its store. It is delayed in the same way if the store has reached its quota,
+    /// because the caller will next disarm the NOSPACE alarm and write, which needs the freed space.
     pub(in crate::api) async fn compact(
         &self,
         call: &Call,
@@ -109,8 +109,8 @@ impl Api {
         Ok(pb::CompactionResponse { header })
     }
 
-    /// Resolves the caller of a read and returns the view to read from. A linearizable read first waits for the member
-    /// to be up to date.
+    /// Identifies the caller of a read, and returns it with the read view (the state at one applied index) to read
+    /// from. A linearizable read first waits for the member to be up to date.
     pub(super) async fn resolve_read(
         &self,
         call: &Call,
@@ -139,9 +139,11 @@ impl Api {
     }
 }
 
-/// Returns whether a read-only transaction is serializable, or `None` if the transaction must go through the log. A
-/// transaction that contains a nested one always goes through the log, and one with only comparisons is serializable.
-/// Both rules follow etcd's `server/etcdserver/v3_server.go`.
+/// Classifies a transaction. Returns `Some(true)` for a serializable read, `Some(false)` for a linearizable read, and
+/// `None` if the transaction must go through the raft log.
+///
+/// A transaction that contains a nested one always goes through the log. A transaction with only compare conditions is
+/// serializable. Both rules follow etcd's `server/etcdserver/v3_server.go`.
 fn read_only(message: &pb::TxnRequest) -> Option<bool> {
     let mut serializable = true;
     for op in message.success.iter().chain(&message.failure) {

@@ -1,6 +1,6 @@
 //! etcd's RPCs, independent of any transport. Each takes a [`call::Call`] and a request, and returns a response or an
-//! [`error::ApiError`]. A request is validated, its caller is resolved, and it is then either proposed to raft or
-//! answered from a view.
+//! [`error::ApiError`]. A request is validated and its caller is identified. The request is then either proposed to
+//! raft or answered from a read view, which is the member's immutable state at one applied index.
 
 mod admission;
 mod auth;
@@ -38,9 +38,9 @@ use planted_identity_slot::PlantedIdentitySlot;
 use std::sync::Arc;
 use tokio::sync::Semaphore;
 
-/// Maximum number of calls that may wait at once for this member to apply their token's login. The client controls the
-/// log index in a token, so waiting must be bounded. The limit is far above what a lagging member of a healthy cluster
-/// needs.
+/// Maximum number of calls that may wait at once for this member to catch up with the login that issued their token. A
+/// token contains the log index of its login, and a client can forge that index, so the number of waiting calls must be
+/// bounded. The limit is far above what a lagging member of a healthy cluster needs.
 pub(super) const TOKEN_WAITERS_MAX: usize = 1024;
 
 /// Maximum number of concurrent backups. Each one prevents the store from reusing the space of data that changed after
@@ -77,7 +77,8 @@ pub(super) struct Api {
     /// JWT signer and verifier, if the member uses JWTs instead of simple tokens.
     jwt: Option<Jwt>,
     clock: Clock,
-    /// Limits the calls that wait for this member to apply their token's login. Each holds one permit.
+    /// Limits the number of calls that wait for this member to catch up with the login that issued their token. Each
+    /// waiting call holds one permit.
     token_waiters: Semaphore,
     /// Limits the lease renewals that keep-alive streams have in flight. Each holds one permit.
     renewals: Semaphore,
@@ -129,8 +130,8 @@ impl Api {
         }
     }
 
-    /// Whether the CN of a client certificate identifies the caller. This requires both `--client-cert-auth` and
-    /// enabled auth.
+    /// Whether the CN of a client certificate identifies the caller. This is the case if `--client-cert-auth` is set
+    /// and auth is enabled.
     pub(super) fn uses_certificate_identity(&self) -> bool {
         self.node.config().certificate_names && self.node.view().state.auth_enabled()
     }
@@ -145,7 +146,7 @@ impl Api {
         &self.calls
     }
 
-    /// Starts a call. Its request timeout runs from this moment.
+    /// Creates the context for a new call of `rpc`. The call's request timeout starts now.
     pub(super) fn begin(&self, rpc: &'static str, metadata: CallMetadata) -> Call {
         Call::begin(rpc, metadata, self.node.config().request_timeout())
     }
@@ -196,7 +197,7 @@ impl Api {
         }
     }
 
-    /// Reports to the observer that an entry is being proposed for `call`.
+    /// Notifies the observer (the simulator's event hook) that a log entry is being proposed for `call`.
     fn report_proposed(&self, call: &Call, request_id: u64, op: &Op) {
         let call_id = call.id();
         self.node.observer().observe(if call.is_composite() {

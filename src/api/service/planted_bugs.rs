@@ -1,9 +1,9 @@
 //! Hooks for planted bugs in the API's permission checks.
 //!
-//! The bugs check permissions on the member's local state before the log position is known, use another caller's
-//! identity, or retry a check forever. The correct server has no such steps, so they are added here, and
-//! `state/apply.rs` skips its own check where a bug requires it. With no bug enabled, the hooks have no effect. A real
-//! build contains none of the faulty code.
+//! These bugs check permissions on the member's local state before the log position is known, use another caller's
+//! identity, or retry a check forever. The correct server has no such steps, so they are added here. Where a bug
+//! requires it, `state/apply.rs` also skips its own check. With no bug enabled, the hooks have no effect. A real build
+//! contains none of the faulty code.
 
 use super::Api;
 use super::call::Call;
@@ -17,10 +17,12 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::sleep;
 
-/// Delay per iteration of the planted retry loop. Without it, the loop would take no simulated time on a single member.
+/// Delay per iteration of the endless retry loop in the planted bug `old-revision-retry-spin`. Without it, the loop
+/// would take no simulated time in a single-member cluster.
 const PLANTED_RETRY_DELAY: Duration = Duration::from_millis(1);
 
-/// Caller that planted bugs substitute after an early permission check, so that the real check is skipped.
+/// Internal caller identity that bypasses permission checks. Planted bugs that check permissions too early substitute
+/// it for the real caller, so that the regular check is skipped.
 const PLANTED_PRECHECKED_CALLER: Caller = Caller::INTERNAL;
 
 /// A read request, passed to the hooks for planted bugs so that they can check its permission early.
@@ -40,7 +42,8 @@ impl ReadRequest<'_> {
         }
     }
 
-    /// Returns the planted bug that checks this kind of serializable read on one view and executes it on a later one.
+    /// Returns the planted bug that authorises this kind of serializable read against one version of the state and then
+    /// reads from a later version.
     fn planted_no_recheck_bug(self) -> Bug {
         match self {
             ReadRequest::Range(_) => Bug::SerializableNoRecheckA,
@@ -50,8 +53,8 @@ impl ReadRequest<'_> {
 }
 
 impl Api {
-    /// Hook for the planted bugs `check-at-api-layer`, which wait for a ReadIndex before resolving the caller of a
-    /// write. With no bug enabled, it returns the member's current view.
+    /// Returns the read view in which the caller of a write is looked up. Normally this is the member's current state.
+    /// With one of the planted bugs `check-at-api-layer`, it first waits for a ReadIndex.
     pub(in crate::api) async fn planted_barrier_before_write(
         &self,
         call: &Call,
@@ -63,8 +66,8 @@ impl Api {
         Ok(self.node.view())
     }
 
-    /// Hook for planted bugs that check a write on the receiving member or replace its caller. With no bug enabled, it
-    /// returns the resolved caller unchanged.
+    /// Hook for planted bugs that check a write's permission on the receiving member or replace the write's caller.
+    /// With no bug enabled, it returns the resolved caller unchanged.
     pub(in crate::api) fn planted_check_write_early(
         &self,
         resolved: ResolvedCaller,
@@ -91,8 +94,8 @@ impl Api {
         Ok(caller)
     }
 
-    /// Hook for planted bugs that check a linearizable read on local state before the ReadIndex, or not at all. With no
-    /// bug enabled, it returns `None`.
+    /// Hook for planted bugs that check a linearizable read's permission on local state before the ReadIndex wait, or
+    /// skip the check. With no bug enabled, it returns `None`.
     pub(in crate::api) async fn planted_check_read_before_barrier(
         &self,
         call: &Call,
@@ -120,8 +123,9 @@ impl Api {
         }))
     }
 
-    /// Hook for planted bugs that execute a serializable read on a later view than its permission check, or as another
-    /// caller. With no bug enabled, it only passes a delay window and returns `resolved` unchanged.
+    /// Hook for planted bugs that execute a serializable read on a later state than the one used for its permission
+    /// check, or as another caller. With no bug enabled, it only gives the simulator a chance to add a delay, and
+    /// returns `resolved` unchanged.
     pub(in crate::api) async fn planted_split_check_from_read(
         &self,
         call: &Call,
@@ -154,8 +158,9 @@ impl Api {
         Ok(resolved)
     }
 
-    /// Hook for the planted bug that resolves a reader again for as long as its auth revision is stale. An anonymous
-    /// caller always has revision 0, so the loop never ends. With no bug enabled, it returns `resolved` unchanged.
+    /// Hook for the planted bug that repeats the lookup of a read's caller for as long as the caller's auth revision is
+    /// stale. An anonymous caller always has revision 0, so the loop never ends. With no bug enabled, it returns
+    /// `resolved` unchanged.
     pub(in crate::api) async fn planted_retry_on_old_revision(
         &self,
         call: &Call,
@@ -182,7 +187,8 @@ impl Api {
     }
 }
 
-/// Whether a planted bug checks the permission for `op` before it is proposed, instead of at apply.
+/// Whether a planted bug checks the permission for `op` before it is proposed, instead of when its log entry is
+/// applied.
 fn planted_checks_at_api_layer(op: &Op) -> bool {
     match op {
         Op::Put(_) | Op::DeleteRange(_) | Op::Txn(_) => planted(Bug::CheckAtApiLayerA),

@@ -1,6 +1,6 @@
-//! The `RangeStream` RPC, which returns a range in chunks. All chunks come from one view, so together they equal the
-//! response of `Range` despite concurrent writes. Values are read one chunk at a time, when the client is ready for
-//! more.
+//! The `RangeStream` RPC, which returns a key range in chunks. All chunks are read from the same immutable state, so
+//! together they equal the response of `Range` despite concurrent writes. Values are read one chunk at a time, when the
+//! client is ready for more.
 
 use super::Api;
 use super::call::Call;

@@ -17,8 +17,8 @@ impl Api {
     /// Waits until the starting member has caught up with the cluster.
     ///
     /// # Errors
-    /// Returns the ReadIndex's error if it does not complete before `deadline`, or [`NodeError::Stopped`] if the member
-    /// shuts down.
+    /// Returns the error of the ReadIndex request if that request does not complete before `deadline`, or
+    /// [`NodeError::Stopped`] if the member shuts down.
     pub(in crate::api) async fn hold_until_caught_up(
         &self,
         deadline: Instant,

@@ -18,8 +18,10 @@ pub(in crate::api) fn range(request: &pb::RangeRequest) -> Result<(), RequestErr
     Ok(())
 }
 
-/// Validates a `RangeStream` request, which must be in ascending key order and have no revision filter. etcd treats
-/// another sort target without a sort order as unsorted, and its chunks are then inconsistent (etcd issue 22612).
+/// Validates a `RangeStream` request, which must be in ascending key order and have no revision filter.
+///
+/// A sort target other than the key is rejected even if no sort order is given. etcd accepts such a request as
+/// unsorted, and then returns inconsistent chunks (etcd issue 22612).
 pub(in crate::api) fn range_stream(request: &pb::RangeRequest) -> Result<(), RequestError> {
     range(request)?;
     let is_by_key = request.sort_target() == pb::range_request::SortTarget::Key;
@@ -55,13 +57,14 @@ pub(in crate::api) fn delete_range(request: &pb::DeleteRangeRequest) -> Result<(
     non_empty(&request.key)
 }
 
-/// Maximum nesting depth of transactions. Each level is two protobuf messages, and the decoder's recursion limit is
-/// slightly above twice this value. A log entry wraps the request in further messages, and every accepted request must
-/// still decode from the log.
+/// Maximum nesting depth of transactions. Every accepted request must still decode from the raft log, where a log entry
+/// wraps it in further protobuf messages. Each level of nesting takes two messages, and the decoder's recursion limit
+/// is slightly above twice this value.
 const NESTING_MAX: usize = 40;
 
-/// Validates a transaction and everything nested in it. A transaction's size is the longest of its compare, success and
-/// failure lists. That size plus the sizes of the enclosing transactions must not exceed `ops_max`.
+/// Validates a transaction and everything nested in it. A transaction's size is the length of the longest of its
+/// compare, success and failure lists. That size plus the sizes of the enclosing transactions must not exceed
+/// `ops_max`.
 pub(in crate::api) fn txn(request: &pb::TxnRequest, ops_max: usize) -> Result<(), RequestError> {
     txn_ops(request, ops_max, NESTING_MAX)?;
     branch_write_set(&request.success)?;
@@ -156,8 +159,9 @@ fn branch_write_set(ops: &[pb::RequestOp]) -> Result<BranchWriteSet, RequestErro
 }
 
 impl BranchWriteSet {
-    /// Adds a put, or fails if it conflicts with another write. `excluded` holds the puts of a mutually exclusive
-    /// branch, which do not conflict.
+    /// Records a put of `key`, or fails if it conflicts with another write in this set. `excluded` holds the keys put
+    /// by the opposite branch of the same nested transaction. They do not conflict, because only one of the two
+    /// branches runs.
     fn put(&mut self, key: &Bytes, excluded: Option<&BTreeSet<Bytes>>) -> Result<(), RequestError> {
         let other_branch = excluded.is_some_and(|puts| puts.contains(key));
         if self.deletes.contains(key) || (self.puts.contains(key) && !other_branch) {
@@ -173,9 +177,11 @@ impl BranchWriteSet {
 struct DeletedRanges(BTreeMap<Bytes, Bytes>);
 
 impl DeletedRanges {
-    /// Adds a range in its wire form. A `range_end` of one zero byte normally means "all keys from `key` on". As in
-    /// etcd, it is taken literally here, so the range is empty. A transaction may therefore delete everything and then
-    /// put keys.
+    /// Adds a deleted key range, given as the `key` and `range_end` of the request.
+    ///
+    /// A `range_end` of one zero byte normally means "all keys from `key` on". As in etcd, it is taken as a literal end
+    /// key here, so the range is empty and conflicts with nothing. A transaction may therefore delete everything and
+    /// then put keys.
     fn add(&mut self, key: &Bytes, range_end: &Bytes) {
         let end = if range_end.is_empty() {
             successor(key)

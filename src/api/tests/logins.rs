@@ -1,4 +1,5 @@
-//! Tests of logins: the race with a password change, the planted bugs in that race, and the retry limit.
+//! Tests of logins: a login that races with a password change (also with deliberately planted bugs), and the limit on
+//! login retries.
 
 use super::test_cluster::{error_code_and_text, simulate};
 use crate::planted::Bug;

@@ -1,4 +1,5 @@
-//! Tests of the events that the API reports to the observer for each call.
+//! Tests of the events that the API reports for each call to the member's `Observer`, the hook through which the
+//! simulator records a history.
 
 use super::test_cluster::simulate;
 

@@ -25,7 +25,7 @@ const CLUSTER_TOKEN: &str = "cluster";
 /// arrives first.
 const CALL_TIMEOUT: Duration = Duration::from_secs(12);
 
-/// Runs a test against a simulated cluster of three members, with the planted `bug` enabled.
+/// Runs `test` against a simulated cluster of three members. `bug` is a deliberately planted bug to enable, if any.
 pub(super) fn simulate<T, F, Fut>(seed: u64, bug: Option<Bug>, test: F) -> T
 where
     T: Send + 'static,
@@ -58,11 +58,12 @@ where
 /// A simulated cluster of three members, numbered from 0.
 pub(super) struct TestCluster {
     machines: Vec<NodeHandle>,
-    /// The observer events that the members have reported.
+    /// The events that the members have reported about the calls that they proposed or served.
     pub(super) observed: Arc<ObservedCalls>,
 }
 
-/// Observer that records, for each call, whether it was `proposed` or `served`, with the client's request id.
+/// Test observer that records the client's request id of each call, and whether the call was `proposed` to raft or
+/// `served` as a read.
 #[derive(Default)]
 pub(super) struct ObservedCalls(Mutex<Vec<(&'static str, String)>>);
 
@@ -244,7 +245,7 @@ pub(super) struct TestClient {
 }
 
 impl TestClient {
-    /// Returns a client on the same connection that sends only the given metadata entry.
+    /// Returns a client on the same connection whose only gRPC metadata is the given key and value.
     pub(super) fn with(&self, key: &'static str, value: &str) -> TestClient {
         TestClient {
             channel: self.channel.clone(),
@@ -252,7 +253,7 @@ impl TestClient {
         }
     }
 
-    /// Adds a metadata entry to those that this client sends.
+    /// Adds a key and value to the gRPC metadata that this client sends.
     pub(super) fn and(mut self, key: &'static str, value: &str) -> TestClient {
         self.metadata.push((key, value.to_owned()));
         self

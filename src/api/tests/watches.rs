@@ -306,7 +306,7 @@ fn invalid_watch_is_rejected_with_etcd_cancel_reason() {
     });
 }
 
-/// Covers the behaviour that `clientv3.WithRequireLeader` relies on.
+/// Tests the server behaviour that the Go client's `clientv3.WithRequireLeader` relies on.
 #[test]
 fn leaderless_member_rejects_calls_and_ends_streams_requiring_a_leader() {
     simulate(1, None, |cluster| async move {

@@ -8,7 +8,8 @@ use gatehouse::config::{HttpAddress, HttpRules, V2Auth};
 /// Flags for HTTP listeners, the JSON gateway, the v2 API and browser access.
 #[derive(clap::Args, Clone, Debug)]
 pub(in crate::args) struct HttpArgs {
-    /// URLs for HTTP requests, comma-separated; --listen-client-urls then serve only gRPC [default: they serve both].
+    /// URLs to listen on for HTTP requests, comma-separated; if set, --listen-client-urls serve only gRPC [default:
+    /// --listen-client-urls serve both].
     #[arg(
         long,
         env = "ETCD_LISTEN_CLIENT_HTTP_URLS",
@@ -36,8 +37,8 @@ pub(in crate::args) struct HttpArgs {
           default_value_t = false, default_missing_value = "true", action = clap::ArgAction::Set)]
     enable_v2: bool,
 
-    /// Where v2 permissions are checked: at the request's log position, or on the receiving member as in etcd, which may still
-    /// honour revoked permissions.
+    /// Where v2 permissions are checked: when the request is applied from the raft log, or on the receiving member as
+    /// in etcd. A receiving member that lags may still honour revoked permissions.
     #[arg(
         long,
         env = "ETCD_V2_AUTH",
@@ -46,7 +47,8 @@ pub(in crate::args) struct HttpArgs {
     )]
     v2_auth: V2AuthArg,
 
-    /// Origins of web pages that may read answers over HTTP, comma-separated: `https://example.org`, or `*` for all.
+    /// Origins of web pages that may read HTTP responses (CORS), comma-separated: `https://example.org`, or `*` for
+    /// all.
     #[arg(
         long,
         env = "ETCD_CORS",
@@ -70,7 +72,7 @@ pub(in crate::args) struct HttpArgs {
 /// Value of `--v2-auth`: the point at which the permissions of v2 requests are checked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum V2AuthArg {
-    /// Check at the request's position in the log.
+    /// Check permissions when the request is applied from the raft log.
     Apply,
     /// Check on the member that receives the request.
     Receiver,
@@ -81,7 +83,7 @@ impl HttpArgs {
     /// connections.
     ///
     /// # Errors
-    /// Returns an error if a URL is not a valid listen address, or uses `https://` without such a certificate.
+    /// Returns an error if a URL is not a valid listen address, or uses `https://` although `secured` is false.
     pub(in crate::args) fn rules(&self, secured: bool) -> Result<HttpRules, ArgsError> {
         let listen_addresses = |flag, urls: &[HttpUrl]| {
             if !secured && urls.iter().any(|url| url.secure) {

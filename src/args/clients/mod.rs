@@ -7,7 +7,7 @@ use super::duration::duration;
 use gatehouse::config::{CLIENT_RULES, ClientRules};
 use std::time::Duration;
 
-/// Flags for the stream limit and the keep-alive pings of client connections.
+/// Flags for client connections: the limit on concurrent gRPC streams, and keep-alive pings.
 #[derive(clap::Args, Debug)]
 pub(super) struct ClientArgs {
     /// Maximum number of concurrent calls on one connection; further calls wait in the client.

@@ -10,7 +10,7 @@ pub(in crate::args) struct MonitoringArgs {
     #[arg(long, env = "ETCD_METRICS", default_value = "basic")]
     metrics: MetricsLevel,
 
-    /// Report the member as not serving, with gRPC's health service, while `defrag` runs.
+    /// Report the member as not serving in the gRPC health service while it is being defragmented.
     #[arg(long, env = "ETCD_EXPERIMENTAL_STOP_GRPC_SERVICE_ON_DEFRAG", value_name = "BOOL", num_args = 0..=1,
           require_equals = true, default_value_t = false, default_missing_value = "true", action = clap::ArgAction::Set)]
     experimental_stop_grpc_service_on_defrag: bool,

@@ -58,7 +58,7 @@ pub(crate) struct RestoreSettings {
     pub(crate) file: PathBuf,
     /// Path of the data directory to create.
     pub(crate) data_dir: PathBuf,
-    /// Ids and initial cluster of the restored member.
+    /// Cluster id, member id and initial cluster of the restored member.
     pub(crate) member: NewMember,
 }
 

@@ -7,7 +7,7 @@ use std::fmt;
 use std::path::PathBuf;
 use std::str::FromStr;
 
-/// Prefix of the default key in which a mirror stores its position. `--position` overrides that key.
+/// Prefix of the key in which `gatehouse mirror` records its progress by default. `--position` selects a different key.
 pub(crate) const POSITION_KEY_PREFIX: &str = "gatehouse-mirror/";
 
 /// Arguments of `gatehouse mirror`.
@@ -27,7 +27,8 @@ pub(crate) struct MirrorArgs {
         hide_default_value = true
     )]
     prefix: String,
-    /// User in both clusters. Use the variable: other users of this machine can see the command line.
+    /// User to log in as in both clusters. Prefer the environment variable, because other users of this machine can see
+    /// the command line.
     #[arg(
         long,
         env = "GATEHOUSE_USER",
@@ -35,7 +36,7 @@ pub(crate) struct MirrorArgs {
         value_name = "NAME:PASSWORD"
     )]
     user: Option<MirrorLogin>,
-    /// User for the source cluster, if it differs from the common one.
+    /// User for the source cluster, if it differs from --user.
     #[arg(
         long,
         env = "GATEHOUSE_FROM_USER",
@@ -43,7 +44,7 @@ pub(crate) struct MirrorArgs {
         value_name = "NAME:PASSWORD"
     )]
     from_user: Option<MirrorLogin>,
-    /// User for the destination cluster, if it differs from the common one.
+    /// User for the destination cluster, if it differs from --user.
     #[arg(
         long,
         env = "GATEHOUSE_TO_USER",
@@ -69,14 +70,14 @@ pub(crate) struct MirrorArgs {
     /// Private key for --to-cert.
     #[arg(long, value_name = "FILE", requires = "to_cert")]
     to_key: Option<PathBuf>,
-    /// Start even if --to already has keys with the prefix: delete those that --from does not have, and overwrite those
-    /// that differ.
+    /// Start even if the destination already has keys with the prefix: delete keys that the source does not have, and
+    /// overwrite keys that differ.
     #[arg(long)]
     overwrite: bool,
     /// Key in the destination that stores the mirror's progress [default: gatehouse-mirror/PREFIX].
     #[arg(long, value_name = "KEY")]
     position: Option<String>,
-    /// Maximum number of operations in one transaction; must not exceed the limit of --to.
+    /// Maximum number of operations in one transaction; must not exceed the destination cluster's limit.
     #[arg(long, value_name = "COUNT", default_value_t = 128, value_parser = clap::value_parser!(u16).range(2..))]
     max_txn_ops: u16,
 }
@@ -99,7 +100,7 @@ impl fmt::Debug for MirrorLogin {
 }
 
 impl FromStr for MirrorLogin {
-    /// Parsing never fails, because clap's error message would print the password.
+    /// Parsing a login never fails, because clap's error message would print the password.
     type Err = Infallible;
 
     fn from_str(text: &str) -> Result<MirrorLogin, Infallible> {
@@ -143,7 +144,7 @@ pub(crate) struct MirrorSettings {
     pub(crate) to: ClusterConnection,
     /// Prefix of the keys to copy.
     pub(crate) prefix: String,
-    /// Key in the destination that stores the mirror's position.
+    /// Key in the destination cluster in which the mirror records its progress.
     pub(crate) position_key: String,
     /// Whether existing keys in the destination may be overwritten and deleted.
     pub(crate) overwrite: bool,

@@ -10,9 +10,10 @@ use mirror::MirrorArgs;
 /// A subcommand that runs instead of the server.
 #[derive(Debug, Subcommand)]
 pub(crate) enum ProgramCommand {
-    /// Makes the data directory of a member from a backup or an etcd snapshot. All members of the new cluster need the same file.
+    /// Creates a member's data directory from a backup or an etcd snapshot. All members of the new cluster must be
+    /// restored from the same file.
     Restore(RestoreArgs),
-    /// Checks backups, and makes them from stopped members.
+    /// Verifies a backup, or creates one from the data of a stopped member.
     Snapshot {
         #[command(subcommand)]
         command: SnapshotCommand,

@@ -1,4 +1,5 @@
-//! Passes the values of supported flags to clap, and adds each value's source to clap's errors.
+//! Passes the values of supported flags to clap, and extends clap's errors with the source of the value, such as an
+//! environment variable.
 
 use super::merged::MergedFlags;
 use super::value::{FlagInput, FlagSource};

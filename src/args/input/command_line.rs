@@ -84,8 +84,8 @@ fn help_or_version(argument: &str) -> clap::Error {
     parsed.expect_err("clap reports help and version requests as errors")
 }
 
-/// Returns the error for a flag that is not in the table. That includes the help flags, which etcd gets from Go's
-/// `flag` package.
+/// Returns the clap error for a flag that is not in the flag table. The help flags are not in the table either, because
+/// etcd gets them from Go's `flag` package, so they are handled here too.
 fn unknown_flag_error(name: &str) -> clap::Error {
     match name {
         "h" => help_or_version("-h"),

@@ -4,11 +4,11 @@ use super::value::{FlagInput, FlagSource};
 use crate::args::table;
 use std::ffi::OsString;
 
-/// Variable that lets etcd run on an unsupported architecture. It is ignored without a warning.
+/// Environment variable that lets etcd run on an unsupported architecture. Gatehouse ignores it without a warning.
 const UNSUPPORTED_ARCH_VARIABLE: &str = "ETCD_UNSUPPORTED_ARCH";
 
-/// Returns the flag values from `ETCD_*` variables, and the names of those variables that match no flag. As in etcd, an
-/// empty variable counts as unset.
+/// Returns the flag values set by `ETCD_*` environment variables, and the names of any `ETCD_*` variables that match no
+/// flag. As in etcd, an empty variable counts as unset.
 pub(super) fn parse_variables(
     variables: impl IntoIterator<Item = (OsString, OsString)>,
 ) -> (Vec<FlagInput>, Vec<String>) {

@@ -4,7 +4,7 @@ use super::value::FlagInput;
 use crate::args::table::find_feature_gate;
 use std::ffi::OsString;
 
-/// Replaces each `--feature-gates` value with values for the flags that its features stand for.
+/// Replaces each `--feature-gates` value with the equivalent boolean flags, one for each feature that it lists.
 ///
 /// # Errors
 /// Returns a usage error for an unknown feature.

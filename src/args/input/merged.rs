@@ -12,7 +12,8 @@ use std::collections::BTreeMap;
 pub(crate) struct MergedFlags(BTreeMap<&'static str, FlagInput>);
 
 impl MergedFlags {
-    /// Merges the sources. A later source overrides an earlier one, and within a source the last value wins.
+    /// Merges the flag values from `sources`, such as the environment and the command line. A later source overrides an
+    /// earlier one, and within a source the last value wins.
     ///
     /// # Errors
     /// Returns a usage error if one source sets a flag under two different names, or names an unknown feature.
@@ -69,7 +70,7 @@ impl MergedFlags {
     /// Returns a description of each flag that was given but has no effect, with the reason.
     ///
     /// # Errors
-    /// Returns a usage error if an unsupported flag must not be ignored, or if a value is invalid.
+    /// Returns a usage error if a value is invalid, or if a flag is unsupported and would be unsafe to ignore.
     pub(super) fn ignored_flags(&self) -> Result<Vec<String>, clap::Error> {
         let mut found = Vec::new();
         for given in self.0.values() {

@@ -55,8 +55,8 @@ impl FlagInput {
         }
     }
 
-    /// Appends this value's source to the first line of the error `text`. The source is omitted for the command line,
-    /// where it is obvious.
+    /// Appends the source of this value, such as an environment variable, to the first line of the error message
+    /// `text`. Nothing is appended for a value from the command line.
     pub(super) fn with_source(&self, text: &str) -> String {
         if self.source == FlagSource::CommandLine {
             return text.to_owned();
@@ -65,7 +65,7 @@ impl FlagInput {
         format!("{} ({}){}", &text[..end], self.source, &text[end..])
     }
 
-    /// Builds a usage error about this value that names its source.
+    /// Builds a usage error for this flag value. The error says where the value came from.
     pub(super) fn to_error(&self, reason: &str) -> clap::Error {
         usage_error(self.with_source(reason))
     }

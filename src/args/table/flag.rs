@@ -14,7 +14,8 @@ pub(crate) struct Flag {
     pub(crate) support: FlagSupport,
 }
 
-/// First and last minor release of etcd 3 that has a flag, considering only releases 3.4 to 3.6.
+/// The first and the last etcd 3.x release that have a flag, as minor version numbers. Only releases 3.4 to 3.6 are
+/// considered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct EtcdReleases(pub(super) u8, pub(super) u8);
 
@@ -24,7 +25,7 @@ pub(super) const SINCE_6: EtcdReleases = EtcdReleases(6, 6);
 pub(super) const UNTIL_5: EtcdReleases = EtcdReleases(4, 5);
 pub(super) const UNTIL_4: EtcdReleases = EtcdReleases(4, 4);
 pub(super) const BEFORE_4: EtcdReleases = EtcdReleases(0, 3);
-/// Marks a flag that only Gatehouse has.
+/// Placeholder release range for a flag that only Gatehouse has.
 pub(super) const GATEHOUSE_ONLY: EtcdReleases = EtcdReleases(0, 0);
 
 /// Level of support that Gatehouse has for one of etcd's flags.
@@ -34,14 +35,14 @@ pub(crate) enum FlagSupport {
     Supported,
     /// The flag is an alias of the named flag.
     AliasOf(&'static str),
-    /// The flag is accepted and ignored. The values in `neutral_values` match the server's actual behaviour. For any other value,
-    /// `reason` is logged as a warning.
+    /// The flag is accepted and ignored. A value in `neutral_values` describes what the server does anyway, so it
+    /// causes no warning. For any other value, `reason` is logged as a warning.
     Ignored {
         neutral_values: &'static [&'static str],
         reason: &'static str,
     },
-    /// The flag is rejected, because ignoring it would be harmful. The values in `neutral_values` are harmless and accepted.
-    /// `instead` says what to use.
+    /// The flag is rejected, because ignoring it would be harmful. As an exception, the harmless values in
+    /// `neutral_values` are accepted. `instead` is the alternative that the error message suggests.
     Rejected {
         neutral_values: &'static [&'static str],
         instead: &'static str,

@@ -22,7 +22,8 @@ pub(crate) enum FlagType {
 }
 
 impl FlagType {
-    /// Whether the flag may be given without a value. The value of such a flag must follow `=`.
+    /// Whether a flag of this type may be given without a value. If such a flag does have a value, it must be written
+    /// as `--flag=value`.
     pub(crate) fn is_optional(self) -> bool {
         matches!(self, FlagType::Bool | FlagType::Any)
     }
@@ -57,8 +58,8 @@ impl FlagType {
     }
 }
 
-/// Normalises a URL list, which may end in a comma. Credentials are rejected here, because later error messages print
-/// the URLs.
+/// Normalises a comma-separated URL list, which may end in a comma. URLs with a user name or password are rejected
+/// here, because later error messages would print them.
 fn normalise_urls(text: &str) -> Result<String, String> {
     let urls = text.split(',').map(str::trim);
     let urls: Vec<&str> = urls.filter(|url| !url.is_empty()).collect();

@@ -1,5 +1,6 @@
-//! Time-based truncation of the raft log when automatic compaction is enabled. Without it, a store that keeps five
-//! minutes of key history but ten thousand log entries would hardly shrink. The caller passes in the time.
+//! Time-based truncation of the raft log when automatic compaction is enabled. Without it, a store that keeps only five
+//! minutes of key history would still hold ten thousand log entries, and would hardly shrink. This module reads no
+//! clock; the caller passes in the time.
 
 use crate::config::Retention;
 use std::collections::VecDeque;
@@ -20,7 +21,7 @@ pub(super) struct LogAgeTracker {
 }
 
 impl LogAgeTracker {
-    /// Creates a tracker for a member with this history retention.
+    /// Creates a tracker for a member whose automatic compaction uses `retention`.
     pub(super) fn new(retention: Retention) -> LogAgeTracker {
         let kept = match retention {
             Retention::Time(time) => time.max(RETENTION_MIN),
@@ -33,8 +34,8 @@ impl LogAgeTracker {
         }
     }
 
-    /// Records the current applied index. Returns the newest index that is old enough to truncate, unless it was
-    /// returned before.
+    /// Records the applied index at time `now`. Returns the newest log index that is old enough to truncate, or `None`
+    /// if there is none or it was already returned.
     pub(super) fn sample(&mut self, now: Duration, applied: u64) -> Option<u64> {
         let last = self.samples.back();
         if last.is_none_or(|(at, _)| now >= *at + self.retention / SAMPLES_PER_RETENTION) {

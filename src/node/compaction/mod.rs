@@ -1,6 +1,7 @@
-//! Automatic compaction (`--auto-compaction-retention`). Every member samples the revision periodically, and the leader
-//! proposes an internal compaction of history older than its retention. The effect of that entry is decided at apply
-//! and does not depend on any member's flags. Each member also truncates log entries of the same age.
+//! Automatic compaction (`--auto-compaction-retention`). Every member periodically records the current revision, and
+//! the leader proposes a compaction of the history that is older than the leader's retention setting. The effect of
+//! that log entry does not depend on the flags of the members that apply it. Each member also truncates raft log
+//! entries that are older than the retention.
 
 mod log_age;
 mod schedule;
@@ -18,10 +19,11 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};
 
-/// Minimum sleep. Without it, a slow clock would leave ever smaller remainders to wait for.
+/// Minimum duration of one sleep while waiting for a time on the member's clock. If that clock runs slow, the remaining
+/// time would otherwise keep shrinking without reaching zero.
 const SLEEP_MIN: Duration = Duration::from_micros(1);
 
-/// Background task that compacts history automatically according to the retention.
+/// Background task that compacts key history automatically, as set by `--auto-compaction-retention`.
 #[derive(Clone)]
 pub struct AutoCompactor {
     node: Node,
@@ -33,8 +35,8 @@ impl AutoCompactor {
         AutoCompactor { node, clock }
     }
 
-    /// Samples the revision and compacts for as long as the member runs. Returns immediately if `retention` keeps
-    /// everything.
+    /// Periodically records the current revision and compacts old history, for as long as the member runs. Returns
+    /// immediately if `retention` keeps all history.
     pub async fn run(self, retention: Retention) {
         let Some(mut schedule) = CompactionSchedule::new(retention, self.clock.mono()) else {
             return;
@@ -99,7 +101,8 @@ impl AutoCompactor {
 }
 
 impl Node {
-    /// Waits until this member has removed from its store the versions that the compaction to `revision` made obsolete.
+    /// Waits until this member has removed from its store the key versions that the compaction to `revision` made
+    /// obsolete.
     pub(crate) async fn await_compaction(&self, revision: i64) -> Result<(), NodeError> {
         loop {
             let (caller, done) = oneshot::channel();

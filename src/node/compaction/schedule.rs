@@ -1,6 +1,6 @@
 //! Decides when to compact history and up to which revision, by etcd's rules (`server/etcdserver/api/v3compactor`).
-//! Every member keeps a schedule, so that a new leader already has samples of past revisions. The caller passes in the
-//! time.
+//! Every member keeps a schedule, so that a new leader already has samples of past revisions. This module reads no
+//! clock; the caller passes in the time.
 
 use crate::config::Retention;
 use crate::planted::{Bug, planted};
@@ -30,11 +30,11 @@ enum ScheduleMode {
     /// Keeps every revision that was current within `retention`.
     Time {
         retention: Duration,
-        /// Sampled revisions, oldest first, reaching back as far as the retention.
+        /// Periodic samples of the current revision, oldest first. They cover the retention period.
         samples: VecDeque<i64>,
         /// Time of the last compaction, or of the schedule's creation.
         since: Duration,
-        /// Delay from `since` to the next compaction. Initially the whole retention.
+        /// Delay from `since` to the next compaction. For the first compaction, it is the whole retention period.
         wait: Duration,
     },
     /// Keeps this many revisions.
@@ -57,7 +57,8 @@ impl CompactionSchedule {
         Some(CompactionSchedule { mode, compacted: 0 })
     }
 
-    /// Returns the time between two samples, which is also the retry delay after a failed compaction.
+    /// Returns the time between two samples of the current revision. It is also the retry delay after a failed
+    /// compaction.
     pub(super) fn sample_interval(&self) -> Duration {
         match &self.mode {
             ScheduleMode::Time { retention, .. } => interval(*retention) / SAMPLES_PER_INTERVAL,
@@ -65,7 +66,7 @@ impl CompactionSchedule {
         }
     }
 
-    /// Records the newest revision. Call it before each sleep.
+    /// Records a sample of the current revision. Call it once per sample interval, before sleeping.
     pub(super) fn record_revision(&mut self, revision: i64) {
         let pause = self.sample_interval();
         if let ScheduleMode::Time {
@@ -82,8 +83,8 @@ impl CompactionSchedule {
         }
     }
 
-    /// Returns the revision to compact to, if a compaction is due. The leader calls this after each sleep, with the
-    /// current revision as `newest`.
+    /// Returns the revision to compact to, if a compaction is due. The leader calls this once per sample interval, with
+    /// the current revision as `newest`.
     pub(super) fn due(&mut self, now: Duration, newest: i64) -> Option<i64> {
         let revision = match &mut self.mode {
             ScheduleMode::Time {
@@ -109,7 +110,8 @@ impl CompactionSchedule {
         (revision > 0 && revision != self.compacted).then_some(revision)
     }
 
-    /// Records that history below `revision` has been compacted, by this member or by any other caller.
+    /// Records that history below `revision` has been compacted, either by this member's automatic compaction or by any
+    /// other request.
     pub(super) fn done(&mut self, now: Duration, revision: i64) {
         self.compacted = revision;
         if let ScheduleMode::Time { since, .. } = &mut self.mode {
@@ -127,9 +129,9 @@ fn interval(retention: Duration) -> Duration {
 mod tests {
     use super::*;
 
-    /// Runs a schedule for `minutes` minutes and returns the minute and revision of each attempted compaction. For a
-    /// given minute, `revision` returns the current revision, `leads` whether the member is the leader, and `works`
-    /// whether a compaction succeeds.
+    /// Runs a compaction schedule for `minutes` minutes, and returns the minute and revision of each attempted
+    /// compaction. The three callbacks take the minute: `revision` returns the current revision, `leads` returns
+    /// whether the member is the leader, and `works` returns whether a compaction succeeds.
     fn compactions(
         retention: Retention,
         minutes: u32,

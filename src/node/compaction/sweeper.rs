@@ -1,43 +1,44 @@
-//! Completes compactions in the background: removes obsolete versions from the index and then from the store, one bounded step for
-//! each turn of the event loop.
+//! Completes compactions in the background. It removes obsolete key versions from the in-memory key index and then from
+//! the store, in one bounded step per iteration of the event loop.
 //!
-//! Progress is not stored. After a restart or a snapshot install, a new pass finds the remaining work. Rows are removed
-//! from the store in revision order, which touches few pages and never removes a tombstone before the versions that it
-//! hides.
+//! Progress is not stored. After a restart or a snapshot install, a new scan of the key index finds the remaining work.
+//! Versions are removed from the store in revision order, which touches few pages and never removes a tombstone before
+//! the versions that it hides.
 
 use crate::state::{CompactionSweep, KvRevision, State, Write};
 use std::collections::BTreeSet;
 use tokio::sync::oneshot;
 
-/// Number of versions that one step examines or removes: about a millisecond of work. Simulations use a small value so
-/// that their few versions still take several steps.
+/// Number of key versions that one step of background compaction examines or removes, which is about a millisecond of
+/// work. Simulations use a small value, so that even their small stores need several steps.
 const STEP_ROWS: usize = if cfg!(simulated) { 8 } else { 500 };
 
-/// Number of rows removed from the store between two syncs. The store reuses pages only after a sync, and a sync takes
-/// longer the more has changed.
+/// Number of compacted key versions that are removed from the store between two disk syncs. The store reuses pages only
+/// after a sync, but a sync takes longer the more has changed.
 const ROWS_PER_SYNC: usize = if cfg!(simulated) { 24 } else { 10_000 };
 
-/// Removes the versions that compactions have made obsolete, in bounded steps.
+/// Removes the key versions that compactions have made obsolete, in bounded steps.
 #[derive(Default)]
 pub(in crate::node) struct Sweeper {
-    /// Highest compacted revision whose obsolete versions are gone from the store.
+    /// Highest compacted revision whose obsolete key versions have all been removed from the store.
     completed: i64,
     sweep: Option<CompactionSweep>,
-    /// Versions that have been removed from the index but not yet from the store.
+    /// Key versions that have been removed from the in-memory key index, but not yet from the store.
     stored: BTreeSet<KvRevision>,
-    /// Rows removed from the store since the last sync.
+    /// Number of key versions removed from the store since the last disk sync.
     unsynced: usize,
-    /// Rows that log entries have written since the last step.
+    /// Number of store rows that applied log entries have written since the last compaction step.
     written: usize,
-    /// Callers that wait for a physical compaction, each with its revision.
+    /// Callers that wait until a compaction has physically removed its data, each with the compacted revision.
     waiters: Vec<(i64, oneshot::Sender<()>)>,
 }
 
-/// Result of one step, for the event loop to carry out.
+/// Result of one step of background compaction: the store changes that the event loop must carry out.
 pub(in crate::node) struct SweepStep {
-    /// Number of versions examined or removed.
+    /// Number of key versions examined or removed.
     pub(in crate::node) rows: usize,
-    /// Whether the step removes anything from the index or the store. If so, older views pin memory or disk space.
+    /// Whether this step removes anything from the key index or the store. If so, the memory or disk space is freed
+    /// only once readers drop their older state snapshots.
     pub(in crate::node) frees: bool,
     /// Deletions to write to the store.
     pub(in crate::node) writes: Vec<Write>,
@@ -46,20 +47,20 @@ pub(in crate::node) struct SweepStep {
 }
 
 impl Sweeper {
-    /// Whether a compaction of `state` is incomplete.
+    /// Whether `state` has been compacted to a revision whose obsolete key versions are not all removed yet.
     pub(in crate::node) fn has_work(&self, state: &State) -> bool {
         state.meta().compact_revision > self.completed
     }
 
-    /// Counts rows that log entries have written. The step size grows with this count, so that a sweep cannot fall
-    /// behind indefinitely under load.
+    /// Records that applied log entries have written `rows` rows to the store. The next compaction step grows with this
+    /// number, so that the removal of old versions keeps up with a heavy write load.
     pub(in crate::node) fn count_written(&mut self, state: &State, rows: usize) {
         if self.has_work(state) {
             self.written += rows;
         }
     }
 
-    /// Restarts the sweep after a snapshot has replaced the index and the store.
+    /// Restarts the removal of compacted key versions after a raft snapshot has replaced the key index and the store.
     pub(in crate::node) fn reset(&mut self) {
         *self = Sweeper {
             waiters: std::mem::take(&mut self.waiters),
@@ -67,7 +68,8 @@ impl Sweeper {
         };
     }
 
-    /// Performs one sweep step on the index of `state`.
+    /// Removes a bounded number of compacted key versions from the key index of `state`, and returns the deletions to
+    /// write to the store.
     pub(in crate::node) fn step(&mut self, state: &mut State) -> SweepStep {
         // A version costs one unit in the index and one in the store.
         let limit = STEP_ROWS + 2 * std::mem::take(&mut self.written);
@@ -103,7 +105,8 @@ impl Sweeper {
         self.waiters.push((revision, caller));
     }
 
-    /// Notifies the callers whose compaction is complete. The last step must have been written to the store.
+    /// Notifies the callers whose compaction is complete. Call it only after the deletions of the latest step have been
+    /// written to the store.
     pub(in crate::node) fn notify_waiters(&mut self) {
         let completed = self.completed;
         let is_due = |(revision, _): &mut (i64, _)| *revision <= completed;

@@ -2,7 +2,8 @@
 //! applied index. The leader checks periodically and raises the CORRUPT alarm for members that differ from the quorum.
 //! A starting member can also check before it serves clients, and stops if it differs.
 //!
-//! The check compares digests that apply computes anyway, so it costs one small RPC per member and reads no data.
+//! The check compares state hashes (digests) that each member computes anyway while it applies entries. It therefore
+//! costs one small RPC per member and reads no data.
 
 use super::event::LoopEvent;
 use super::{Node, NodeError, View};
@@ -15,14 +16,14 @@ use crate::state::{Alarm, MemberRecord, MemberRole};
 use std::collections::{BTreeMap, BTreeSet};
 use tokio::time::{Instant, sleep};
 
-/// Background task that detects corruption by comparing this member's state digest with those of its peers.
+/// Background task that detects corruption by comparing a hash of this member's state with the hashes of its peers.
 #[derive(Clone)]
 pub struct CorruptionChecker {
     node: Node,
     peer_tls: Option<ClientTls>,
 }
 
-/// State digests that the members reported for one applied index.
+/// State hashes (digests) that the members reported for one applied index during a corruption check.
 struct DigestReports {
     index: u64,
     /// Digest of each member that responded, including this one, by id.
@@ -36,8 +37,8 @@ impl CorruptionChecker {
         CorruptionChecker { node, peer_tls }
     }
 
-    /// Runs the configured corruption checks for as long as the member runs. If the startup check is enabled, `verified`
-    /// is set once it passes. If it fails, `verified` stays unset and the member stops.
+    /// Runs the configured corruption checks for as long as the member runs. If the check at startup is enabled,
+    /// `verified` is set once that check passes. If the check fails, `verified` stays unset and the member stops.
     pub async fn run(self, verified: ValueSetter<bool>) {
         let CorruptionCheckConfig { at_start, every } = self.node.config().comparisons;
         if at_start {
@@ -54,8 +55,10 @@ impl CorruptionChecker {
         }
     }
 
-    /// Runs one periodic check and raises the CORRUPT alarm for members with a divergent state. If missing responses
-    /// make the check inconclusive, returns true without an alarm, unless the previous check was inconclusive too.
+    /// Runs one periodic corruption check, and raises the CORRUPT alarm for members whose state differs.
+    ///
+    /// If missing responses make the check inconclusive, the alarm is postponed and true is returned. If the previous
+    /// check was inconclusive too (`was_inconclusive`), the alarm is raised anyway.
     async fn run_periodic_check(&self, was_inconclusive: bool) -> bool {
         let view = self.node.view();
         let Some(reports) = self.collect_digests(&view).await else {
@@ -87,8 +90,8 @@ impl CorruptionChecker {
         false
     }
 
-    /// Repeats the check until a quorum has the same state as this member, and then returns true. If no quorum can have
-    /// that state, stops the member and returns false.
+    /// Repeats the startup corruption check until a quorum has the same state as this member, and then returns true. If
+    /// too many voters have a different state for that to happen, stops the member and returns false.
     async fn run_startup_check(&self) -> bool {
         loop {
             let deadline = Instant::now() + self.node.config().request_timeout();
@@ -124,8 +127,9 @@ impl CorruptionChecker {
         }
     }
 
-    /// Requests the digest at the index of `view` from all started members, allowing three election timeouts to connect
-    /// and reach that index. Returns `None` if this member no longer has its own digest for the index.
+    /// Asks all started members for their state hash at the applied index of `view`. Each member gets three election
+    /// timeouts to connect and reach that index. Returns `None` if this member no longer has its own hash for the
+    /// index.
     async fn collect_digests(&self, view: &View) -> Option<DigestReports> {
         let (own, index) = (self.node.member_id(), view.applied_index());
         let started = |(_, member): &(u64, &MemberRecord)| !member.name.is_empty();
@@ -158,8 +162,8 @@ impl CorruptionChecker {
         })
     }
 
-    /// Requests the digest at `index` from the member at `addresses`. Returns `None` if the request fails or the member
-    /// no longer has the digest.
+    /// Asks the member at `addresses` for its state hash at log index `index`. Returns `None` if the request fails or
+    /// the member no longer has that hash.
     async fn request_digest(self, addresses: Vec<String>, index: u64) -> Option<u64> {
         let config = self.node.config();
         let mut request = tonic::Request::new(DigestRequest {
@@ -181,7 +185,7 @@ enum CorruptionStatus {
     Consistent,
     /// Too few voters responded to decide.
     Unknown,
-    /// No quorum can have the member's state, because these voters have a different one.
+    /// The member's state cannot match a quorum, because the voters with these ids have a different state.
     Diverged(Vec<u64>),
 }
 
@@ -209,16 +213,16 @@ impl DigestReports {
         all.collect::<BTreeSet<_>>().len() > 1
     }
 
-    /// Whether the digests differ without a quorum for any of them, and voters that did not respond could still decide
-    /// it.
+    /// Whether the corruption check is inconclusive: the reported state hashes differ, no hash has a quorum, and some
+    /// voters have not responded.
     fn is_inconclusive(&self) -> bool {
         let mut voters = self.voters.iter();
         let is_silent = voters.any(|id| !self.digests.contains_key(id));
         self.differ() && self.quorum_digest().is_none() && is_silent
     }
 
-    /// Returns the members whose digest differs from the quorum's. If the digests differ and none has a quorum, returns
-    /// every member that responded.
+    /// Returns the ids of the members that may be corrupt, that is, whose state hash differs from the quorum's. If the
+    /// hashes differ and none has a quorum, returns every member that responded.
     fn suspects(&self) -> Vec<u64> {
         let (differ, quorum_digest) = (self.differ(), self.quorum_digest());
         let is_suspect = |digest: u64| {
@@ -252,8 +256,8 @@ impl DigestReports {
 mod tests {
     use super::*;
 
-    /// Builds the reports of members 1, 2 and so on. The first `voters` members are voters, and a digest of 0 means no
-    /// response.
+    /// Builds a test input in which members 1, 2 and so on report the state hashes in `digests`. A hash of 0 means that
+    /// the member did not respond. The first `voters` members are voters.
     fn digest_reports(voters: u64, digests: &[u64]) -> DigestReports {
         let digests = (1..).zip(digests.iter().copied());
         DigestReports {

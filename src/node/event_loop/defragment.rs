@@ -1,4 +1,4 @@
-//! Defragmentation, during which the event loop does nothing else.
+//! Defragments the store. The event loop does nothing else until the defragmentation has finished.
 
 use super::EventLoop;
 use crate::node::apply::ApplyResults;
@@ -31,8 +31,10 @@ impl EventLoop {
         Ok(())
     }
 
-    /// Runs one defragmentation pass and returns whether it succeeded. The published view pins the large values that it
-    /// can read, so a new view is published after each step that frees some.
+    /// Defragments the store once and returns whether that succeeded.
+    ///
+    /// The published read view (the state snapshot that serves reads) keeps its large values from being freed. This
+    /// function therefore publishes a new read view after each step that frees such values.
     async fn rebuild(&mut self) -> Result<bool, MemberError> {
         self.applier.sync_store().await?;
         self.publish(ApplyResults::republish()).await?;

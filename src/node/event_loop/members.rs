@@ -1,5 +1,5 @@
-//! Membership handling in the event loop. Only the leader knows the current health of the members, so it checks a
-//! change against their health before appending it.
+//! Membership handling in the event loop. Only the leader knows which members are currently reachable, so the leader
+//! checks that a membership change is safe before appending it to the log.
 
 use super::EventLoop;
 use crate::node::conf_change::{AppendResult, ProposalRejection, conf_change};
@@ -16,11 +16,13 @@ use raft::eraftpb::{ConfChangeType, ConfChangeV2, Entry, EntryType, Message, Mes
 use std::cmp::Reverse;
 use std::sync::atomic::Ordering;
 
-/// Share of the leader's log that a learner needs before it can be promoted, in tenths. The value is etcd's.
+/// Fraction of the leader's log that a learner must have replicated before it can be promoted, in tenths (90 %, as in
+/// etcd).
 const READY_TENTHS: u64 = 9;
 
 impl EventLoop {
-    /// Appends a membership change as leader, unless another change is pending or the cluster's health forbids it.
+    /// Appends a membership change to the leader's log. The change is not appended if another one is pending, or if it
+    /// is unsafe because members are unreachable or a learner lags.
     pub(super) fn append_change(&mut self, entry: &Bytes) -> AppendResult {
         let command = entry::decode(entry).expect("only decodable entries are proposed");
         let change = conf_change(&command.op).expect("the caller passes only membership changes");
@@ -55,8 +57,10 @@ impl EventLoop {
         }
     }
 
-    /// Passes accepted membership changes to raft, except this member's own removal, because raft-rs cannot lead
-    /// without being a member. Until it stops, the member may safely count itself, since every quorum of the old
+    /// Passes the membership changes that the state machine has accepted on to raft.
+    ///
+    /// This member's own removal is skipped, because a raft-rs leader must be in its own configuration. A removed
+    /// leader thus still counts towards the quorum until it stops. That is safe, because every quorum of the old
     /// configuration overlaps every quorum of the new one.
     pub(super) fn apply_conf_changes(
         &mut self,
@@ -75,8 +79,9 @@ impl EventLoop {
         Ok(())
     }
 
-    /// Publishes the index that lets reads skip the ReadIndex in a single-member cluster. Must run before the applied
-    /// entries become visible.
+    /// Publishes the applied index if this member is the leader and the only member of its cluster, and 0 otherwise.
+    /// Reads use this index to skip the ReadIndex request. Must run before the applied log entries become visible to
+    /// reads.
     pub(super) fn publish_sole_index(&self) {
         let (raft, state) = (&self.raft.raft, &self.applier.state);
         let meta = state.meta();
@@ -87,8 +92,8 @@ impl EventLoop {
         self.sole_index.store(index, Ordering::Release);
     }
 
-    /// In simulations, compares raft's configuration with the one that a restart would load. Skipped for a removed
-    /// member, which never restarts.
+    /// Checks, in simulations, that raft's membership configuration equals the one that a restart would load, and
+    /// reports the result to the observer. Skipped for a removed member, which never restarts.
     pub(super) fn compare_members(&self) {
         if self.applier.state.is_removed(self.raft.raft.id) {
             return;

@@ -36,7 +36,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use tokio::sync::{mpsc, oneshot, watch};
 
-/// Maximum number of events handled per iteration: enough to share a sync, and few enough not to delay a tick.
+/// Maximum number of events handled per loop iteration. It is large enough that many proposals share one disk sync, and
+/// small enough not to delay a raft tick.
 const EVENTS_PER_WAKE_MAX: usize = 512;
 
 pub(super) struct EventLoop {
@@ -59,9 +60,11 @@ pub(super) struct EventLoop {
     pub(super) metrics: Arc<MemberMetrics>,
     /// Whether the store is being defragmented.
     pub(super) is_defragmenting: ValueSetter<bool>,
-    /// Index that reads wait for instead of a ReadIndex in a single-member cluster; otherwise 0.
+    /// In a single-member cluster, the applied index that linearizable reads use instead of a ReadIndex. It is 0 in
+    /// other clusters.
     pub(super) sole_index: Arc<AtomicU64>,
-    /// Forwarded proposals that are appended once this iteration's events have been handled.
+    /// Proposals that other members have forwarded. They are appended to the log once this iteration's events have been
+    /// handled.
     pub(super) forwarded: Vec<ForwardedProposal>,
     /// Term in which this member is the leader, as last reported to the observer; `None` if it was not the leader.
     pub(super) leader_term: Option<u64>,
@@ -74,9 +77,9 @@ pub(super) struct EventLoop {
 /// Work deferred until the current `Ready` is processed, because raft must not be called between `ready` and `advance`.
 #[derive(Default)]
 pub(super) struct DeferredWork {
-    /// Peers whose messages were dropped.
+    /// Ids of the peers to which messages could not be sent.
     unreachable: BTreeSet<u64>,
-    /// Peers whose snapshot could not be sent.
+    /// Ids of the peers to which a snapshot could not be sent.
     pub(super) snapshot_lost: BTreeSet<u64>,
     /// Whether to retry the outstanding ReadIndex round, because the leader has changed or has become able to answer.
     retry_read_index: bool,
@@ -84,7 +87,7 @@ pub(super) struct DeferredWork {
     defragment: Vec<oneshot::Sender<bool>>,
     /// Index up to which the log is to be truncated.
     truncate_up_to: Option<u64>,
-    /// Background removal of the versions that compactions made obsolete.
+    /// Background removal of the key versions that compactions made obsolete.
     sweeper: Sweeper,
 }
 
@@ -268,7 +271,7 @@ impl EventLoop {
         self.check_log()
     }
 
-    /// Starts a ReadIndex round if one is due.
+    /// Sends a ReadIndex request if reads are waiting and no request is outstanding.
     fn begin_read_index(&mut self) {
         if let Some(context) = self.barriers.begin() {
             self.raft.read_index(context);
@@ -438,7 +441,8 @@ impl EventLoop {
         }
     }
 
-    /// Returns any store failure that occurred while raft read the log. Such failures cannot be reported through raft.
+    /// Returns any store failure that occurred while raft was reading the log. A separate check is needed because raft
+    /// cannot pass such failures on.
     pub(super) fn check_log(&self) -> Result<(), MemberError> {
         self.raft
             .store()
@@ -446,8 +450,8 @@ impl EventLoop {
             .map_or(Ok(()), |failure| Err(failure.into()))
     }
 
-    /// Returns any store failure that a reader found. A reader can fail only its own call, so the member must stop
-    /// before another call reads corrupt data.
+    /// Returns any store failure that a request handler hit while reading. The handler can fail only its own call, so
+    /// the event loop must stop the member before another call reads corrupt data.
     fn check_readers(&self) -> Result<(), MemberError> {
         let failure = self.applier.storage.take_failure();
         failure.map_or(Ok(()), |failure| Err(failure.into()))

@@ -9,8 +9,8 @@ use raft::eraftpb::{Entry, Message, MessageType};
 use raft::{INVALID_ID, StateRole};
 use tokio::sync::oneshot;
 
-/// Maximum size of the entries proposed to raft in one message, in bytes. Each message becomes one append to each
-/// follower.
+/// Maximum total size of the log entries in one `MsgPropose`, in bytes. Raft turns each such message into one append
+/// message per follower.
 pub(in crate::node) const APPEND_BYTES_MAX: usize = 1 << 20;
 
 impl EventLoop {
@@ -30,7 +30,8 @@ impl EventLoop {
         }
     }
 
-    /// Appends local and forwarded proposals as leader of `term`, in as few raft messages as their size allows.
+    /// Appends this member's own proposals and those forwarded by peers to the log, as the leader of `term`. The
+    /// proposals are batched into as few raft messages as their size allows.
     fn append(&mut self, term: u64) {
         let mut batch = ProposalBatch::default();
         for proposal in self.proposals.send(term) {
@@ -139,9 +140,9 @@ struct ProposalBatch {
     bytes: usize,
 }
 
-/// Source of a proposal, which receives its result.
+/// Origin of a proposal, and thus the recipient of the result of appending it.
 enum ProposalOrigin {
-    /// A local call, identified by its request id.
+    /// A request handled by this member, identified by its request id.
     Local(u64),
     /// A peer that forwarded the proposal and waits for the result.
     Peer(oneshot::Sender<AppendResult>),

@@ -10,7 +10,8 @@ use raft::eraftpb::{Message, MessageType, Snapshot, SnapshotMetadata};
 use tokio::sync::oneshot;
 
 impl EventLoop {
-    /// Stages a received snapshot part. After the last part, passes the snapshot message to raft.
+    /// Writes a received snapshot part to the store's staging area. After the last part, passes the snapshot message to
+    /// raft.
     pub(super) fn receive_snapshot_part(
         &mut self,
         part: pb::SnapshotPart,
@@ -51,7 +52,7 @@ impl EventLoop {
     /// Returns the metadata of the snapshot that a `Ready` asks to install, or `None` if there is none.
     ///
     /// # Errors
-    /// Returns [`MemberError::NotStaged`] if the inbox has not staged that snapshot.
+    /// Returns [`MemberError::NotStaged`] if the data of that snapshot is not in the store's staging area.
     pub(super) fn snapshot_to_install(
         &mut self,
         snapshot: &Snapshot,
@@ -107,7 +108,8 @@ impl EventLoop {
         Ok(self.inbox.tick(receiver_state, &self.applier.storage)?)
     }
 
-    /// Aborts all snapshot transfers and drops the offers after this member has lost leadership.
+    /// Aborts all snapshot transfers and drops the snapshots kept for followers. Called when this member loses
+    /// leadership.
     pub(super) fn withdraw_snapshots(&mut self) {
         self.peers.end_transfers();
         self.raft.mut_store().offers().withdraw();

@@ -1,4 +1,5 @@
-//! Runs the compaction sweeper in the event loop, one step between two raft batches.
+//! Removes compacted key versions from the store (sweeping). The event loop does this in small steps, one between two
+//! raft batches.
 
 use super::EventLoop;
 use crate::node::apply::ApplyResults;
@@ -6,12 +7,12 @@ use crate::node::failure::MemberError;
 use crate::platform::charge_rows;
 
 impl EventLoop {
-    /// Whether a compaction is incomplete.
+    /// Whether a compaction has left old key versions that still have to be removed from the store.
     pub(super) fn is_sweeping(&self) -> bool {
         self.deferred.sweeper.has_work(&self.applier.state)
     }
 
-    /// Performs one sweep step if a compaction is incomplete.
+    /// Removes the next batch of compacted key versions from the store, if any are left.
     pub(super) async fn sweep(&mut self) -> Result<(), MemberError> {
         if self.is_sweeping() {
             let step = self.deferred.sweeper.step(&mut self.applier.state);

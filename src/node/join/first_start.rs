@@ -1,8 +1,9 @@
 //! First start of a member that bootstraps a cluster with other members.
 //!
-//! A member without data may have lost it, including votes and acknowledgements that its peers rely on. A quorum that
-//! includes such a member could lose acknowledged writes. The member therefore waits until enough peers to form a
-//! quorum with it report that they do not know it, or have no data either.
+//! A member without data may have run before and lost its data, including votes and acknowledgements that its peers
+//! rely on. A quorum that includes such a member could lose acknowledged writes. The member therefore asks its peers
+//! whether it has run before. It starts once enough peers to form a quorum with it have answered no, or have no data
+//! themselves.
 
 use super::{fetch_members, lost_data_message, other_initial_members};
 use crate::config::{Config, Member as ConfigMember, VersionConfig};
@@ -92,8 +93,8 @@ pub async fn confirm_first_start(
     }
 }
 
-/// Whether a peer's response shows that this member has run before, because it contains the client URLs that the member
-/// publishes at startup.
+/// Whether a peer's member list shows that this member has run before. That is the case if the list has client URLs for
+/// this member, which a member publishes at startup.
 fn has_run_before(answer: &MembersResponse, config: &Config) -> Result<bool, String> {
     if answer.cluster_id != config.cluster_id {
         return Err(cluster_mismatch_message(
@@ -106,8 +107,8 @@ fn has_run_before(answer: &MembersResponse, config: &Config) -> Result<bool, Str
     Ok(answer.members.iter().any(has_run))
 }
 
-/// Returns the peer router of a member that waits before its first start. It reports an empty member list and rejects
-/// all other calls as unavailable.
+/// Returns the router that serves the peer port while this member waits for its peers before its first start. The
+/// router answers the `Members` RPC with an empty list and rejects all other RPCs as unavailable.
 pub fn first_start_peer_router(cluster_id: u64) -> Router {
     let members = move |request: HttpRequest| async move {
         let empty = MembersResponse {

@@ -1,6 +1,6 @@
-//! Checks that a member without data makes with its peers before it creates its store. A member that joins a running
-//! cluster fetches the cluster id and its own id. A member that bootstraps a cluster verifies that it has not run in it
-//! before.
+//! Startup of a member that has no data. Before it creates its store, such a member queries its peers. If it joins a
+//! running cluster, it fetches the cluster id and its own id. If it bootstraps a new cluster, it verifies that it has
+//! not run in that cluster before.
 
 pub(super) mod first_start;
 
@@ -52,8 +52,8 @@ pub(super) async fn fetch_ids(
     }
 }
 
-/// Whether peers can later recognise that this member has run. They do so by the client URLs that it publishes at
-/// startup.
+/// Whether the peers would be able to tell later that this member has run before. Their only sign of that is the client
+/// URLs that a member publishes at startup, so this requires peers and advertised client URLs.
 pub(super) fn is_recognisable_by_peers(config: &Config) -> bool {
     config.members.len() > 1 && !config.advertise_client.is_empty()
 }
@@ -85,7 +85,8 @@ async fn fetch_members(
     Ok(answer.into_inner())
 }
 
-/// Returns the cluster id and the id of the member that has one of the comma-separated peer addresses in `own`.
+/// Returns the cluster id and this member's id from a peer's member list. This member is identified by its peer
+/// addresses, which `own` lists separated by commas.
 fn find_own_ids(response: &MembersResponse, own: &str) -> Result<(u64, u64), String> {
     let is_own = |member: &&rpc::Member| {
         let mut urls = member.peer_ur_ls.iter();

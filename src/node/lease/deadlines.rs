@@ -41,8 +41,8 @@ impl LeaseDeadlines {
         deadlines
     }
 
-    /// Updates the deadline of lease `id` after an entry changed it. A `record` of `None` means that the lease was
-    /// deleted.
+    /// Updates the deadline of lease `id` after an applied log entry has changed the lease. A `record` of `None` means
+    /// that the lease was deleted.
     pub(in crate::node) fn applied(&mut self, now: Duration, id: i64, record: Option<LeaseRecord>) {
         let known = self.leases.get(&id).copied();
         let Some(record) = record else {
@@ -61,7 +61,7 @@ impl LeaseDeadlines {
         self.set(id, TrackedLease { record, deadline });
     }
 
-    /// Postpones every deadline before `earliest` to `earliest`.
+    /// Postpones all deadlines that are earlier than `earliest`, so that no lease expires before that time.
     pub(in crate::node) fn postpone_until(&mut self, earliest: Duration) {
         let early: Vec<i64> = self.until(earliest).map(|(_, id)| *id).collect();
         for id in early {
@@ -85,8 +85,8 @@ impl LeaseDeadlines {
         Some(time.deadline.saturating_sub(now))
     }
 
-    /// Returns the id and remaining seconds of each lease that needs a checkpoint, because its remaining time is at
-    /// least `interval` below the time recorded in the log.
+    /// Returns the id and remaining seconds of each lease that needs a checkpoint. A lease needs one if its remaining
+    /// time is at least `interval` less than the remaining time last recorded in the log.
     pub(in crate::node) fn checkpoints(
         &self,
         now: Duration,

@@ -1,6 +1,6 @@
-//! Lease expiry. The leader proposes the expiry of leases that are not renewed, and apply decides whether a renewal
-//! came first. The leader also checkpoints the remaining time of long leases in the log, so that a restart does not
-//! reset them to their full TTL.
+//! Lease expiry. The leader proposes the expiry of each lease that is not renewed in time. When that log entry is
+//! applied, the state machine ignores it if the lease has been renewed in the meantime. The leader also checkpoints the
+//! remaining time of long leases in the log, so that a restart does not reset them to their full TTL.
 
 pub(in crate::node) mod deadlines;
 
@@ -18,13 +18,15 @@ use std::time::Duration;
 /// Maximum number of lease expiries in flight. Further expiries wait for the next tick.
 const EXPIRIES_MAX: usize = 1000;
 
-/// Maximum time that a restart can add to a lease: etcd's `--experimental-lease-checkpoint-interval`.
+/// Interval between checkpoints of a lease's remaining TTL (etcd's `--experimental-lease-checkpoint-interval`). A
+/// restart extends a lease by at most this time.
 const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(300);
 
 /// Maximum number of leases in one checkpoint entry.
 const CHECKPOINTS_MAX: usize = 1000;
 
-/// Lease deadlines on this member's clock. The event loop updates them and calls read them.
+/// Lease deadlines on this member's clock, shared between the event loop, which updates them, and the request handlers,
+/// which read them.
 #[derive(Debug)]
 pub(in crate::node) struct LeaseClock {
     clock: Clock,
@@ -50,7 +52,7 @@ impl LeaseClock {
     }
 }
 
-/// Proposes lease expiries, lease checkpoints and the expiry of v2 keys while this member is the leader.
+/// Proposes lease expiries, lease checkpoints and the expiry of keys of the v2 API while this member is the leader.
 pub(in crate::node) struct LeaseKeeper {
     clock: Arc<LeaseClock>,
     proposer: InternalProposer,
@@ -61,7 +63,7 @@ pub(in crate::node) struct LeaseKeeper {
     /// Pending expiry proposals, by lease id.
     expiries: BTreeMap<i64, (ExpiredLease, InternalProposal)>,
     checkpoint: Option<InternalProposal>,
-    /// Pending proposal to expire v2 keys, which carry their own expiry times.
+    /// Pending proposal to expire keys of the v2 API. Such keys have their own expiry times instead of leases.
     v2_expiry: Option<InternalProposal>,
     last_tick: Duration,
 }
@@ -99,7 +101,7 @@ impl LeaseKeeper {
         }
     }
 
-    /// Updates the deadlines after applied entries have changed leases.
+    /// Updates the lease deadlines for the leases that newly applied log entries have granted, changed or deleted.
     pub(in crate::node) fn applied(&mut self, changes: Vec<(i64, Option<LeaseRecord>)>) {
         if changes.is_empty() {
             return;
@@ -111,7 +113,7 @@ impl LeaseKeeper {
         }
     }
 
-    /// Rebuilds the deadlines after a snapshot has replaced the state.
+    /// Rebuilds the lease deadlines after an installed snapshot has replaced the state.
     pub(in crate::node) fn installed(&mut self, state: &State) {
         let now = self.clock.clock.mono();
         *self.clock.deadlines() = LeaseDeadlines::restore(now, state.leases());
@@ -132,7 +134,8 @@ impl LeaseKeeper {
         proposals
     }
 
-    /// Proposes the expiry of the v2 keys that are due. Their expiry times are wall-clock times.
+    /// Returns a proposal to delete the expired keys of the v2 API, if there are any. Their expiry times are wall-clock
+    /// times.
     fn expire_v2_keys(&mut self, state: &V2) -> Option<Proposal> {
         let now = self.clock.clock.unix_nanos();
         if state.next_expiry().is_none_or(|end| end > now) {

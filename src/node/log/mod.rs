@@ -22,8 +22,9 @@ const TAIL_BYTES_MAX: usize = 16 << 20;
 /// `DefaultSnapshotCatchUpEntries`). The log also keeps no more than half of `--snapshot-count`.
 const CATCH_UP_ENTRIES_MAX: u64 = 5_000;
 
-/// Minimum size limit of the log, in bytes. The actual limit is the larger of this value and `1 / SHARE_OF_KEYS` of the
-/// key-value data, because a follower that needs truncated entries must receive all of that data as a snapshot.
+/// Lower bound of the log's size limit, in bytes. The actual limit is the larger of this value and the size of the
+/// key-value data divided by `SIZE_LIMIT_DIVISOR`. The limit grows with the data because a follower that needs
+/// truncated entries must receive all of that data as a snapshot.
 const SIZE_LIMIT_MIN_BYTES: u64 = 64 << 20;
 const SIZE_LIMIT_DIVISOR: u64 = 4;
 
@@ -31,15 +32,15 @@ const SIZE_LIMIT_DIVISOR: u64 = 4;
 /// the member.
 const TRUNCATED_ENTRIES_MAX: u64 = 10_000;
 
-/// The stored raft log, with an in-memory cache of its newest entries and its terms.
+/// The stored raft log, with an in-memory cache of the newest entries and of the index at which each term starts.
 pub(super) struct RaftLogStore {
     storage: Storage,
     hard_state: HardState,
     conf_state: ConfState,
     first_index: u64,
     last_index: u64,
-    /// First index and term number of each term, in order, so that term lookups need no disk access. The first element
-    /// covers the entry just before the start of the log.
+    /// The (first log index, term) pair of each term, in order, so that term lookups need no disk access. The first
+    /// pair includes the entry just before the start of the log.
     terms: Vec<(u64, u64)>,
     tail: LogTailCache,
     size: LogSize,
@@ -47,7 +48,7 @@ pub(super) struct RaftLogStore {
     snapshot_count: u64,
     /// Applied entries up to this index are truncated even if `snapshot_count` has not been reached.
     truncate_up_to: u64,
-    /// Snapshots offered to followers that need truncated entries.
+    /// Snapshots kept for sending to followers that need entries which have been truncated.
     offers: RefCell<SnapshotOffers>,
     failure: RefCell<Option<StorageError>>,
 }
@@ -75,13 +76,14 @@ impl RaftLogStore {
         }
     }
 
-    /// Returns the storage error recorded since the last call. If there is one, the caller must not act on raft's
-    /// output since then.
+    /// Takes the storage error that has occurred since the last call, if any. After an error, the caller must discard
+    /// everything that raft has produced since the last call.
     pub(super) fn take_failure(&self) -> Option<StorageError> {
         self.failure.borrow_mut().take()
     }
 
-    /// Returns the term, vote and commit index. Fields that need not be durable may be newer than the last transaction.
+    /// Returns the term, vote and commit index from memory. A field that raft does not require to be durable may be
+    /// newer than its value on disk.
     pub(super) fn hard_state(&self) -> &HardState {
         &self.hard_state
     }
@@ -96,7 +98,7 @@ impl RaftLogStore {
         &self.conf_state.voters
     }
 
-    /// Returns the last index in the store.
+    /// Returns the index of the last log entry in the store.
     pub(super) fn stored_last_index(&self) -> u64 {
         self.last_index
     }
@@ -140,11 +142,12 @@ impl RaftLogStore {
         self.truncate_up_to = index;
     }
 
-    /// Returns the range of entries that can be truncated once index `applied` is applied, and the term of the last
-    /// entry in it.
+    /// Returns the index range of the log entries that can be truncated when the applied index is `applied`, and the
+    /// term of the last entry in that range.
     ///
-    /// The very first entry is truncated as soon as the membership changes (`members_changed`). Only the initial members know the
-    /// state before that entry, and truncating it forces raft to send new members a snapshot.
+    /// If `members_changed` is set, the range includes at least entry 1. Only the initial members know the state before
+    /// that entry, so a new member cannot replay the log from the start. Truncating entry 1 forces raft to send it a
+    /// snapshot instead.
     pub(super) fn truncatable(
         &self,
         applied: u64,
@@ -167,8 +170,8 @@ impl RaftLogStore {
         Some((self.first_index..first, term))
     }
 
-    /// Returns the first `limit` entries of [`RaftLogStore::truncatable`] and the term of the last one. The rest stay
-    /// truncatable for later steps.
+    /// Returns the next range of log entries to truncate, and the term of its last entry. The range is that of
+    /// [`RaftLogStore::truncatable`], cut to at most `limit` entries. Later calls return the rest.
     pub(super) fn truncation_step(
         &mut self,
         applied: u64,
@@ -181,8 +184,8 @@ impl RaftLogStore {
         Some((removed.start..end, self.term_at(end - 1)?))
     }
 
-    /// Returns the first index to keep in order to shrink the log to half of its size limit, or 0 if the log is within
-    /// the limit. Unapplied entries are always kept.
+    /// Returns the first index that the log must keep in order to shrink to half of its size limit, or 0 if the log is
+    /// within the limit. Unapplied entries are always kept.
     fn first_index_within_size_limit(&self, applied: u64) -> u64 {
         let limit_bytes = SIZE_LIMIT_MIN_BYTES.max(self.storage.kv_bytes() / SIZE_LIMIT_DIVISOR);
         if self.size.bytes() <= limit_bytes {
@@ -191,8 +194,9 @@ impl RaftLogStore {
         self.size.first_within(limit_bytes / 2).min(applied + 1)
     }
 
-    /// Lowers `wanted`, the desired new first index, to respect the batch limit and to keep the entries after any
-    /// offered snapshot.
+    /// Returns the first log index to keep in a truncation. This is `wanted`, or a lower index if that is needed to
+    /// remove at most `TRUNCATED_ENTRIES_MAX` entries, or to keep the entries that follow a snapshot still held for a
+    /// follower.
     fn first_to_keep(&self, wanted: u64) -> u64 {
         let offered = self.offers.borrow().lowest_index().unwrap_or(u64::MAX);
         wanted
@@ -220,7 +224,7 @@ impl RaftLogStore {
         self.size.truncate_before(first_index);
     }
 
-    /// Returns the snapshots offered to other members.
+    /// Returns the snapshots that are kept for sending to lagging followers.
     pub(super) fn offers(&mut self) -> &mut SnapshotOffers {
         self.offers.get_mut()
     }

@@ -98,7 +98,7 @@ fn conflicting_entries_replace_the_log_suffix() {
     );
 }
 
-/// Truncates the log as apply does, and returns the removed range.
+/// Truncates the log as the event loop does after applying index `applied`, and returns the removed index range.
 fn truncate(log: &mut RaftLogStore, applied: u64) -> Option<Range<u64>> {
     let (removed, term) = log.truncatable(applied, false)?;
     let transaction = log.storage.begin(Durability::Deferred).unwrap();

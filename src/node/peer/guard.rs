@@ -1,6 +1,5 @@
 //! Validates incoming messages before raft sees them, because raft-rs panics on a message that contradicts its state.
-//! Such a message is either invalid and is dropped, or proves that this member's disk has lost data, which stops the
-//! member.
+//! If such a message is invalid, it is dropped. If it proves that this member's disk has lost data, the member stops.
 
 use crate::node::failure::MemberError;
 use crate::node::log::RaftLogStore;

@@ -6,10 +6,11 @@
 use raft::eraftpb::{Message, MessageType};
 use tonic::metadata::{MetadataMap, MetadataValue};
 
-/// Metadata key that names the lane of a stream. A sender that sets it also accepts empty frames in the response.
+/// gRPC metadata key that says whether a stream is on the main or the heartbeat connection. A sender that sets this key
+/// also accepts empty keepalive frames in the response stream.
 const LANE: &str = "gatehouse-lane";
 
-/// One of the two connections to a peer.
+/// Kind of connection to a peer (its lane): the main connection, or the separate one for heartbeats.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum PeerLane {
     /// Carries appends, votes, snapshots and forwarded proposals.
@@ -19,7 +20,7 @@ pub(super) enum PeerLane {
 }
 
 impl PeerLane {
-    /// Returns the lane that `message` uses when both connections are up.
+    /// Returns the connection (main or heartbeat) that carries `message` when both are up.
     pub(super) fn of_message(message: &Message) -> PeerLane {
         match message.get_msg_type() {
             MessageType::MsgHeartbeat
@@ -30,7 +31,8 @@ impl PeerLane {
         }
     }
 
-    /// Returns the lane named in a stream's metadata, or `None` for a sender of an earlier release.
+    /// Returns the kind of connection (main or heartbeat) that a stream's metadata names. Returns `None` if the sender
+    /// runs an earlier release, which does not send this metadata.
     pub(super) fn of_stream(metadata: &MetadataMap) -> Option<PeerLane> {
         let is_heartbeat = metadata.get(LANE)? == PeerLane::Heartbeat.name();
         Some(if is_heartbeat {
@@ -40,7 +42,7 @@ impl PeerLane {
         })
     }
 
-    /// Adds the lane to the metadata of the request that opens a stream.
+    /// Adds the kind of connection (main or heartbeat) to the metadata of the request that opens a stream.
     pub(super) fn announce(self, metadata: &mut MetadataMap) {
         metadata.insert(LANE, MetadataValue::from_static(self.name()));
     }

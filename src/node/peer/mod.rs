@@ -1,9 +1,9 @@
-//! Connections to peers. Each peer has one task and one stream, plus a second pair for heartbeats where needed
-//! ([`lane`]).
+//! Connections to peers. Each peer has one task that sends raft messages over one gRPC stream. Once a peer receives
+//! bulk data, heartbeats get a second task and stream ([`lane`]).
 //!
-//! Raft tolerates lost messages, so nothing here blocks. A full mailbox drops messages and reports the peer as
-//! unreachable. A broken stream loses the messages in flight and is reopened. Proposals are forwarded to the leader in
-//! batches, as separate RPCs on the same connection.
+//! Raft tolerates lost messages, so nothing here blocks. If a peer's send queue (mailbox) is full, messages are dropped
+//! and the peer is reported as unreachable. A broken stream loses the messages in flight and is reopened. Proposals are
+//! forwarded to the leader in batches, as separate RPCs on the same connection.
 
 mod connection_log;
 pub(in crate::node) mod guard;
@@ -42,10 +42,11 @@ use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
-/// Capacity of the send queue for one peer stream: twice raft's window of unacknowledged appends.
+/// Capacity of the send queue of one peer stream, in messages. It is twice the number of unacknowledged appends that
+/// raft allows.
 const MAILBOX_MESSAGES_MAX: usize = 1024;
 
-/// Bytes sent to one peer within one tick at which heartbeats get a connection of their own.
+/// Threshold for opening a separate heartbeat connection to a peer, in bytes sent to that peer within one raft tick.
 const BULK_BYTES_PER_TICK: usize = 1 << 10;
 
 /// Outgoing connections to all peers.
@@ -62,7 +63,7 @@ pub(in crate::node) struct PeerTransport {
     metrics: Arc<MemberMetrics>,
     /// This member's version.
     version: Version,
-    /// The cluster version, as a number.
+    /// The cluster version (the newest version that all members support), encoded as a number.
     cluster_version: Arc<AtomicU32>,
 }
 
@@ -73,7 +74,7 @@ struct PeerLink {
     main: PeerOutbox,
     /// Separate connection for heartbeats, opened once the main connection has carried bulk data.
     heartbeats: Option<PeerOutbox>,
-    /// Bytes of entries sent since the last tick.
+    /// Bytes of log entries sent to the peer since the last tick.
     tick_bytes: usize,
     appends: RepeatedAppends,
     /// Send time of the oldest unanswered heartbeat.
@@ -88,7 +89,8 @@ struct PeerLink {
 struct PeerOutbox {
     mailbox: mpsc::Sender<(Message, ObservedMessageId)>,
     channel: Channel,
-    /// Version that the peer reported on connecting, as a number; [`NO_VERSION`] while it is disconnected.
+    /// Version that the peer reported when this connection opened, encoded as a number. It is [`NO_VERSION`] while the
+    /// peer is disconnected.
     version: Arc<AtomicU32>,
 }
 
@@ -116,7 +118,8 @@ impl PeerTransport {
         }
     }
 
-    /// Updates the links to match `members`: connects to every other member and drops all remaining links.
+    /// Updates the peer connections to match `members`. Connects to each member other than this one, and disconnects
+    /// from peers that are not in the list.
     pub(in crate::node) fn set_members<'a>(
         &mut self,
         members: impl Iterator<Item = (u64, &'a MemberRecord)>,
@@ -140,7 +143,8 @@ impl PeerTransport {
         self.metrics.peers.retain(|id| self.links.contains_key(&id));
     }
 
-    /// Records the cluster version. Streams to peers with an older version are not opened.
+    /// Records the cluster version. From then on, no stream is opened to a peer whose version is older than the cluster
+    /// version.
     pub(in crate::node) fn set_cluster_version(&self, version: Version) {
         self.cluster_version
             .store(version.number(), Ordering::Relaxed);
@@ -159,7 +163,7 @@ impl PeerTransport {
         versions.try_fold(self.version, |lowest, version| Some(lowest.min(version?)))
     }
 
-    /// Connects to a peer that is not in the local membership yet, so that its messages can be answered.
+    /// Connects to a peer that is not in this member's member list yet, so that the peer's messages can be answered.
     pub(in crate::node) fn add_unknown_peer(&mut self, id: u64, url: &str) {
         if id != self.member_id
             && let Some(address) = address_in(url)
@@ -168,7 +172,8 @@ impl PeerTransport {
         }
     }
 
-    /// Creates a link to peer `id` unless one exists. The link's task ends when the link is dropped.
+    /// Starts the task that connects and sends to peer `id`, unless it is already running. The task ends when the peer
+    /// is removed from `links`.
     fn connect(&mut self, id: u64, addresses: Vec<String>) {
         if self.links.contains_key(&id) {
             return;
@@ -247,7 +252,7 @@ impl PeerTransport {
         }
     }
 
-    /// Returns the election timeout in ticks, but at least ten.
+    /// Returns the election timeout in ticks. The result is never less than ten.
     pub(in crate::node) fn election_ticks(&self) -> u32 {
         self.timeouts.election_ticks
     }
@@ -275,7 +280,7 @@ impl PeerTransport {
         }
     }
 
-    /// Marks a disconnected peer as silent until its next message arrives.
+    /// Marks a peer whose connection has failed as unreachable until its next message arrives.
     pub(in crate::node) fn mark_unreachable(&mut self, id: u64) {
         if let Some(link) = self.links.get_mut(&id) {
             link.silent_ticks = u32::MAX;
@@ -284,7 +289,7 @@ impl PeerTransport {
         }
     }
 
-    /// Advances each peer's silence counter and resets its per-tick byte count.
+    /// Advances each peer's count of ticks without a received message, and resets its count of bytes sent in this tick.
     pub(in crate::node) fn tick(&mut self) {
         for link in self.links.values_mut() {
             link.silent_ticks = link.silent_ticks.saturating_add(1);
@@ -298,7 +303,8 @@ impl PeerTransport {
         link.is_none_or(|link| link.silent_ticks >= self.timeouts.election_ticks)
     }
 
-    /// Queues `messages` for sending. Returns the peers for which messages were dropped because their mailbox was full.
+    /// Queues `messages` for sending. Returns the peers for which messages were dropped because their send queue was
+    /// full.
     pub(in crate::node) fn send(&mut self, messages: Vec<Message>) -> BTreeSet<u64> {
         let mut unreachable = BTreeSet::new();
         for mut message in messages {
@@ -339,8 +345,9 @@ impl PeerTransport {
         unreachable
     }
 
-    /// Starts a snapshot transfer to the receiver of `message`, replacing any transfer in progress to that peer. One
-    /// [`LoopEvent::SnapshotSent`] follows. Returns false if the peer is unknown.
+    /// Starts a snapshot transfer to the receiver of `message`, replacing any transfer in progress to that peer. When
+    /// the transfer ends, the event loop receives one [`LoopEvent::SnapshotSent`]. Returns false if the peer is
+    /// unknown.
     pub(in crate::node) fn send_snapshot(
         &mut self,
         message: &Message,
@@ -379,14 +386,14 @@ impl PeerTransport {
         true
     }
 
-    /// Aborts all snapshot transfers without sending events for them.
+    /// Aborts all snapshot transfers. The event loop receives no [`LoopEvent::SnapshotSent`] for them.
     pub(in crate::node) fn end_transfers(&mut self) {
         self.links.values_mut().for_each(PeerLink::end_transfer);
     }
 
-    /// Forwards proposals to `leader`, which may append them in `term` only. An [`LoopEvent::NotAppended`] follows for each
-    /// proposal that was definitely not appended. Every other outcome, including that of a lost response, is learned
-    /// from the log.
+    /// Forwards proposals to `leader`, which may append them only in `term`. The event loop receives a
+    /// [`LoopEvent::NotAppended`] for each proposal that was definitely not appended. In all other cases, including a
+    /// lost response, this member learns the outcome from the entries that it applies.
     pub(in crate::node) fn forward(
         &mut self,
         leader: u64,
@@ -409,7 +416,7 @@ impl PeerTransport {
         }
     }
 
-    /// Forwards `proposals` in one RPC, because one RPC each would cost more than the writes themselves.
+    /// Forwards all `proposals` in a single RPC. One RPC per proposal would cost more than the writes themselves.
     fn forward_batch(&self, leader: u64, term: u64, proposals: Vec<OutgoingProposal>) {
         let Some(link) = self.links.get(&leader) else {
             return;
@@ -477,7 +484,8 @@ impl PeerTransport {
 }
 
 impl PeerLink {
-    /// Returns the mailbox for `message`. All messages use the main mailbox while the heartbeat connection is not up.
+    /// Returns the send queue for `message`: that of the heartbeat connection or that of the main connection. While the
+    /// heartbeat connection is down, all messages use the main connection.
     fn mailbox(&self, message: &Message) -> &mpsc::Sender<(Message, ObservedMessageId)> {
         let is_usable = |outbox: &&PeerOutbox| {
             PeerLane::of_message(message) == PeerLane::Heartbeat

@@ -1,25 +1,27 @@
 //! Keeps a large append from being sent again while it is still in transit.
 //!
-//! Raft repeats its probe of a follower after every heartbeat response. Heartbeats overtake appends, so on a slow link
-//! the copies would pile up faster than they are sent. A repeated append is therefore sent without its entries. It
-//! follows the original on the same stream, so its response also reveals a lost original, and raft's next attempt is
-//! then sent in full.
+//! While raft probes a follower, it repeats the same append after every heartbeat response. Heartbeats overtake
+//! appends, so on a slow network link the copies would pile up faster than they are sent. A repeated append is
+//! therefore sent without its entries. The empty copy follows the original on the same stream, so the follower's
+//! response to it shows whether the original was lost. If it was, raft's next attempt is sent in full.
 
 use raft::eraftpb::{Message, MessageType};
 
-/// Minimum size of an append whose repetitions are sent without entries, in bytes. Resending a smaller one costs less
-/// than the extra round trip.
+/// Minimum size of the entries in an append message, in bytes, for repeats of that message to be sent without entries.
+/// For a smaller append, resending the entries costs less than an extra round trip.
 const BYTES_MIN: usize = 512;
 
-/// Tracks the last unanswered large append to one follower.
+/// Tracks the last large append message that a follower has not answered yet, so that repeats of it can be sent without
+/// entries.
 #[derive(Debug, Default)]
 pub(super) struct RepeatedAppends {
-    /// Term of the unanswered append, and the index of the entry before its first.
+    /// Term and previous log index of the append message that the follower has not answered yet.
     unanswered: Option<(u64, u64)>,
 }
 
 impl RepeatedAppends {
-    /// Removes the entries of an outgoing `message` that repeats the unanswered append.
+    /// Strips the log entries from the outgoing `message` if it repeats an append that the follower has not answered
+    /// yet.
     pub(super) fn filter(&mut self, message: &mut Message) {
         if message.get_msg_type() != MessageType::MsgAppend || entry_bytes(message) < BYTES_MIN {
             return;
@@ -30,7 +32,7 @@ impl RepeatedAppends {
         }
     }
 
-    /// Clears the unanswered append if `message` from the follower is a response to it.
+    /// Stops tracking the unanswered append message if `message`, received from the follower, is the response to it.
     pub(super) fn received(&mut self, message: &Message) {
         if message.get_msg_type() == MessageType::MsgAppendResponse {
             self.unanswered.take_if(|(_, index)| {

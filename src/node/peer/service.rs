@@ -29,12 +29,13 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::metadata::MetadataMap;
 use tonic::{Request, Response, Status, Streaming};
 
-/// Maximum size of an incoming frame, in bytes: the largest entry that any member can accept, plus room for other
-/// entries, messages and headers. This member's own request limit applies only to its clients, because every member
-/// must accept every log entry.
+/// Maximum size of an incoming frame (a batch of raft messages), in bytes. It fits the largest log entry that any
+/// member can accept, plus other entries, messages and headers. It does not depend on this member's own request size
+/// limit, because every member must accept every log entry.
 const FRAME_BYTES_MAX: usize = REQUEST_BYTES_MAX + (4 << 20);
 
-/// Error message returned to a member that has been removed from the cluster. The receiver matches on this text.
+/// Error message returned to a member that has been removed from the cluster. The removed member recognises its removal
+/// by this exact text.
 pub(in crate::node) const REMOVED: &str = "the sender has been removed from the cluster";
 
 /// Prefix of the error message returned to a member of a different cluster.
@@ -254,8 +255,8 @@ impl PeerServiceInner {
         handshake::admit(handshake::version_of(metadata), cluster)
     }
 
-    /// Rejects this member's own id and removed members. An unknown sender is allowed, because its addition may not
-    /// have been applied here yet.
+    /// Returns an error if the sender `id` is this member's own id or that of a removed member. An unknown sender is
+    /// allowed, because this member may not have applied the entry that added it yet.
     fn check_sender(&self, id: u64) -> Result<(), Status> {
         if id == self.member_id {
             return Err(Status::failed_precondition(
@@ -268,7 +269,8 @@ impl PeerServiceInner {
         Ok(())
     }
 
-    /// Passes the URL of a sender that is not in the local membership to the event loop.
+    /// Passes a sender's URL to the event loop if the sender is not in this member's member list, so that its messages
+    /// can be answered.
     fn report_unknown_peer(&self, id: u64, url: &str) {
         if !url.is_empty() && self.view.get().state.member(id).is_none() {
             let url = url.to_owned();
@@ -277,8 +279,8 @@ impl PeerServiceInner {
         }
     }
 
-    /// Sends empty frames as keepalives until the stream's sender disconnects. The sender's pings queue behind its own
-    /// data, so during a long transfer it would otherwise receive nothing.
+    /// Sends empty frames as keepalives until the peer disconnects. The peer's HTTP/2 pings queue behind the data that
+    /// it is sending, so without these frames it would receive nothing during a long transfer.
     async fn signal_progress(&self, answer: &mpsc::Sender<Result<RaftFrame, Status>>) {
         while !answer.is_closed() {
             Sleep::new(self.timeouts.progress_interval()).await;

@@ -23,17 +23,19 @@ use tokio::sync::mpsc::error::TryRecvError;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Status, Streaming};
 
-/// Maximum number of messages in one frame. A frame also ends at [`FRAME_BYTES_SOFT_MAX`].
+/// Maximum number of raft messages in one frame, which is one gRPC message on the peer stream. [`FRAME_BYTES_SOFT_MAX`]
+/// also limits a frame.
 const FRAME_MESSAGES_MAX: usize = 256;
 
-/// Size at which a frame takes no more messages, in bytes. A single message may be larger.
+/// Soft limit on the size of a frame (a batch of raft messages), in bytes. No message is added once it is reached, but
+/// a single message may exceed it.
 pub(super) const FRAME_BYTES_SOFT_MAX: usize = 1 << 20;
 
-/// Maximum number of frames queued for the connection. It is small so that a slow connection fills the mailbox, where
-/// the overflow is detected.
+/// Maximum number of frames (batches of raft messages) queued for the connection. The limit is small so that, on a slow
+/// connection, messages back up in the peer's send queue, whose overflow is detected.
 const FRAMES_WAITING_MAX: usize = 4;
 
-/// Minimum delay before a broken stream is reopened. Random jitter adds up to the same amount.
+/// Minimum delay before a broken stream is reopened. With random jitter, the actual delay is up to twice as long.
 const REOPEN_PAUSE: Duration = Duration::from_millis(100);
 
 /// Placeholder version of a member that is not connected.
@@ -143,8 +145,8 @@ impl PeerStream {
         }
     }
 
-    /// Sends queued messages until the stream ends, and returns `Some` with the stream's error, if any. Returns `None`
-    /// if the mailbox is closed.
+    /// Sends queued raft messages until the stream ends or the send queue is closed. Returns `Some(error)` if the
+    /// stream ended, where `error` is its error status, if any. Returns `None` if the send queue was closed.
     async fn pump(
         &mut self,
         frames: mpsc::Sender<RaftFrame>,
@@ -172,7 +174,7 @@ impl PeerStream {
         }
     }
 
-    /// Builds one frame from `first` and as many queued messages as the limits allow.
+    /// Builds one frame (a batch of raft messages) from `first` and as many queued messages as the limits allow.
     fn frame(&mut self, (first, message_id): (Message, ObservedMessageId)) -> RaftFrame {
         self.stream.put(message_id);
         let mut messages = vec![encode(&first)];
@@ -195,7 +197,8 @@ impl PeerStream {
     }
 }
 
-/// Waits for the end of a response stream, and returns its error. Its frames are empty and only keep the connection alive.
+/// Waits for the end of a response stream and returns its error, if any. The frames on that stream are only keepalives
+/// and are ignored.
 async fn end_of(responses: &mut Streaming<RaftFrame>) -> Option<Status> {
     loop {
         match responses.message().await {

@@ -7,15 +7,15 @@ use crate::planted::{Bug, planted};
 use crate::platform::{Channel, ChannelOptions, ClientTls, Keepalive, ServeOptions};
 use std::time::Duration;
 
-/// Keepalive settings for both ends of a peer connection, for election timeouts of up to one second. Longer election
-/// timeouts scale both values up. A partition is silent, and without pings a connection needs seven seconds to recover
-/// from it.
+/// Keepalive settings for both ends of a peer connection. They apply to election timeouts of up to one second, and are
+/// scaled up for longer ones. Pings are needed because a network partition causes no error: without them, a connection
+/// takes seven seconds to recover from one.
 pub const PEER_KEEPALIVE: Keepalive = Keepalive {
     interval: Duration::from_millis(500),
     timeout: Duration::from_secs(1),
 };
 
-/// Lower limit of the timeouts for connecting and for a first response.
+/// Lower bound of two peer timeouts: the one for connecting and the one for the first response on a new connection.
 const TIMEOUT_MIN: Duration = Duration::from_secs(1);
 
 /// HTTP/2 flow-control window of one call, in bytes: enough for 160 MB/s at a round trip of 100 ms.
@@ -29,11 +29,12 @@ const ELECTION_TICKS_MIN: u32 = 10;
 pub(crate) struct PeerTimeouts {
     /// Time limit for the TCP and TLS handshakes together.
     connect: Duration,
-    /// Time limit for connecting and the first response on the new connection.
+    /// Total time limit for connecting to a peer and receiving the first response on the new connection.
     pub(in crate::node) first_response: Duration,
-    /// The election timeout in ticks, but at least ten.
+    /// The election timeout in ticks, raised to ten if it is lower.
     pub(in crate::node) election_ticks: u32,
-    /// Whether a connection lives for as long as bytes arrive. Only a planted bug switches it off.
+    /// Whether any received byte keeps a connection alive, even if a ping acknowledgement is late. It is false only
+    /// under a planted bug.
     pub(in crate::node) counts_progress: bool,
     keepalive: Keepalive,
 }
@@ -59,8 +60,8 @@ impl PeerTimeouts {
         }
     }
 
-    /// Returns the interval at which the receiver of a stream sends keepalive frames. The frames replace pings, so the
-    /// interval is shorter than the ping interval.
+    /// Returns the interval at which the receiver of a stream sends empty keepalive frames. It is shorter than the
+    /// HTTP/2 ping interval, because these frames take the place of pings.
     pub(in crate::node) fn progress_interval(self) -> Duration {
         self.keepalive.interval * 9 / 10
     }

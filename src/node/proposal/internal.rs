@@ -1,4 +1,5 @@
-//! Internal proposals, which a member makes without a client request. The owner polls for their outcome.
+//! Internal proposals, which a member makes without a client request, such as a lease expiry. The code that makes such
+//! a proposal polls a handle for its outcome.
 
 use super::send_state::ProposalSendState;
 use super::{Proposal, ProposalReply, RequestIds};

@@ -1,9 +1,9 @@
 //! Tracks this member's proposals until they are applied here.
 //!
-//! A proposal is answered when this member applies the entry with its request id. A proposal sent in term T is appended
-//! in term T or never. If it has not been applied by the time the first entry of a later term is applied, it never will
-//! be. Resending is safe only then, or after a definite rejection. A sent proposal whose outcome is unknown is not
-//! resent.
+//! A proposal is answered when this member applies the log entry with its request id. A proposal sent in term T is
+//! appended in term T or never. So if it has not been applied when the first entry of a later term is applied, it never
+//! will be. A proposal may be resent only at that point, or after the leader has definitely not appended it. A sent
+//! proposal whose outcome is unknown is not resent.
 
 pub(in crate::node) mod internal;
 pub(in crate::node) mod send_state;
@@ -42,7 +42,7 @@ pub struct ProposalOutcome {
     pub term: u64,
     /// Key-value revision after the entry.
     pub revision: i64,
-    /// Response of the state machine, or the error with which apply rejected the entry.
+    /// Response of the state machine, or the error with which the state machine rejected the entry.
     pub result: Result<Response, ApplyError>,
 }
 
@@ -74,7 +74,8 @@ pub(in crate::node) struct OutgoingProposal {
 
 struct WaitingProposal {
     proposal: Proposal,
-    /// Term in which the proposal was sent; `None` if no sent copy can still be applied.
+    /// Term in which the proposal was sent. It is `None` if the proposal is unsent, or if it was sent but can no longer
+    /// be applied.
     sent_in: Option<u64>,
 }
 
@@ -82,9 +83,10 @@ struct WaitingProposal {
 #[derive(Default)]
 pub(in crate::node) struct ProposalTracker {
     waiting: BTreeMap<u64, WaitingProposal>,
-    /// Request ids to send as soon as there is a leader.
+    /// Request ids of the proposals to send as soon as there is a leader.
     unsent: VecDeque<u64>,
-    /// Request ids that the leader dropped. They are resent later, because an immediate retry would be dropped too.
+    /// Request ids of the proposals that the leader dropped without appending them. They are resent later, because an
+    /// immediate retry would be dropped too.
     dropped: Vec<u64>,
 }
 
@@ -144,13 +146,14 @@ impl ProposalTracker {
         }
     }
 
-    /// Queues the dropped proposals for another attempt, after a leader change or some delay.
+    /// Queues the proposals that the leader dropped for another attempt. Called after a leader change or after some
+    /// delay.
     pub(in crate::node) fn retry_dropped(&mut self) {
         self.unsent.extend(self.dropped.drain(..));
     }
 
-    /// Queues the proposals sent before `term` for resending. Called when the first entry of `term` is applied, after
-    /// which they can no longer be applied.
+    /// Queues the pending proposals that were sent in terms before `term` for resending. Called when the first entry of
+    /// `term` is applied, because the copies sent earlier can no longer be applied from then on.
     pub(in crate::node) fn term_began(&mut self, term: u64) {
         for (request_id, waiting) in &mut self.waiting {
             if waiting.sent_in.is_some_and(|sent_in| sent_in < term) {
@@ -161,8 +164,8 @@ impl ProposalTracker {
         }
     }
 
-    /// Fails all sent proposals with an unknown outcome after a snapshot install. Their entries may be covered by the
-    /// snapshot, follow it, or be lost.
+    /// Fails every sent proposal after a snapshot has been installed. Their outcome is unknown: each entry may be
+    /// included in the snapshot, come after it, or be lost.
     pub(in crate::node) fn fail_sent_after_snapshot(&mut self) {
         self.waiting.retain(|_, waiting| {
             if waiting.sent_in.is_some() {

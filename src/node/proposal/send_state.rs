@@ -1,18 +1,19 @@
 //! Send state of a pending proposal. It determines which error the caller reports on timeout, and whether the event
-//! loop may still send the proposal. Both sides update the same atomic value, so a proposal reported as "definitely not
-//! proposed" is never sent afterwards.
+//! loop may still send the proposal. The caller and the event loop update the same atomic value, so a proposal reported
+//! as "definitely not proposed" is never sent afterwards.
 
 use std::sync::atomic::{AtomicU8, Ordering};
 
-/// The proposal has never left this member.
+/// Send state of a proposal that has not been sent to a leader yet.
 const WAITING: u8 = 0;
-/// The proposal was sent to a leader and may be applied.
+/// Send state of a proposal that was sent to a leader and may be applied.
 const SENT: u8 = 1;
-/// The proposal was sent but will definitely not be applied, so it may be sent again.
+/// Send state of a proposal that was sent but will definitely not be applied, so that it may be sent again.
 const RETRYABLE: u8 = 2;
-/// The caller has stopped waiting, so the proposal must not be sent.
+/// Send state of a proposal whose caller has stopped waiting. Such a proposal must not be sent.
 const ABANDONED: u8 = 3;
-/// The outcome is unknown, because this member installed a snapshot that may cover the entry.
+/// Send state of a proposal whose outcome is unknown, because this member installed a snapshot that may include its log
+/// entry.
 const OUTCOME_UNKNOWN: u8 = 4;
 
 #[derive(Debug, Default)]
@@ -44,13 +45,14 @@ impl ProposalSendState {
             .fetch_update(Ordering::SeqCst, Ordering::SeqCst, update);
     }
 
-    /// Whether a snapshot install has made the outcome unknown.
+    /// Whether the proposal's outcome is unknown because this member installed a snapshot that may include its log
+    /// entry.
     pub(in crate::node) fn is_outcome_unknown(&self) -> bool {
         self.0.load(Ordering::SeqCst) == OUTCOME_UNKNOWN
     }
 
-    /// Records that the caller has stopped waiting. Returns true if the proposal never left this member, in which case
-    /// it never will.
+    /// Records that the caller has stopped waiting, so that the proposal is not sent from now on. Returns true if the
+    /// proposal has never been sent.
     pub(in crate::node) fn abandon(&self) -> bool {
         self.0.swap(ABANDONED, Ordering::SeqCst) == WAITING
     }

@@ -1,5 +1,6 @@
-//! Receives a snapshot. Each part is verified and staged in the store exactly once and in order. Raft gets the snapshot
-//! message only after the last part, so the data is complete when raft requests the install.
+//! Receives a snapshot in parts. Each part is verified and written to a staging area in the store, exactly once and in
+//! order. Raft gets the snapshot message only after the last part, so the data is complete when raft requests the
+//! install.
 
 use crate::pb::gatehousepb as pb;
 use crate::platform::blocking;
@@ -9,7 +10,8 @@ use protobuf::Message as _;
 use raft::eraftpb::{Message, MessageType, SnapshotMetadata};
 use std::time::Duration;
 
-/// Number of ticks without a new part after which a staged snapshot is discarded, unless its sender is the leader.
+/// Number of ticks without a new part after which a partly received snapshot is discarded, unless its sender is the
+/// current leader.
 const IDLE_TICKS_MAX: u32 = 100;
 
 /// State of the receiving member at the time a snapshot part arrives.
@@ -30,7 +32,7 @@ pub(in crate::node) struct SnapshotReceiverState {
 pub(in crate::node) struct SnapshotPartResult {
     /// Response to the sender.
     pub(in crate::node) progress: pb::SnapshotProgress,
-    /// The snapshot message to pass to raft, set once all parts are staged.
+    /// The `MsgSnapshot` to pass to raft. It is set once all parts have been received and stored.
     pub(in crate::node) complete: Option<Message>,
 }
 
@@ -72,18 +74,19 @@ impl SnapshotPartResult {
 struct StagedSnapshot {
     sender: u64,
     id: u64,
-    /// The snapshot message to pass to raft once all parts are staged.
+    /// The `MsgSnapshot` to pass to raft once all parts have been received and stored.
     message: Message,
     /// Number of the next expected part.
     next: u64,
     /// Checksum of the parts so far.
     checksum: u64,
     idle_ticks: u32,
-    /// Time at which the snapshot was announced.
+    /// Time at which the transfer of the snapshot began, on this member's monotonic clock.
     began: Duration,
 }
 
-/// Receives and stages snapshots, at most one at a time.
+/// Receives snapshots, at most one at a time, and keeps their parts in the store's staging area until they are
+/// installed.
 pub(in crate::node) struct SnapshotInbox {
     member_id: u64,
     staged: Option<StagedSnapshot>,
@@ -98,7 +101,7 @@ impl SnapshotInbox {
         }
     }
 
-    /// Verifies and stages one snapshot part.
+    /// Verifies one snapshot part and writes it to the store's staging area.
     ///
     /// # Errors
     /// Returns a [`StorageError`] if this member's store fails. An invalid part is reported in the response instead.
@@ -190,7 +193,7 @@ impl SnapshotInbox {
         Ok(SnapshotPartResult::next(1))
     }
 
-    /// Decodes and validates the raft message in a snapshot announcement.
+    /// Decodes and validates the `MsgSnapshot` in part 0, which opens a snapshot transfer.
     fn decode_message(&self, part: &pb::SnapshotPart) -> Option<Message> {
         let message = Message::parse_from_carllerche_bytes(&part.message).ok()?;
         let snapshot = message.get_snapshot();
@@ -206,24 +209,25 @@ impl SnapshotInbox {
         is_valid.then_some(message)
     }
 
-    /// Whether the staged snapshot is the one that `snapshot` describes.
+    /// Whether the snapshot in the staging area is the one that `snapshot` describes.
     pub(in crate::node) fn holds(&self, snapshot: &SnapshotMetadata) -> bool {
         self.staged
             .as_ref()
             .is_some_and(|staged| staged.message.get_snapshot().get_metadata() == snapshot)
     }
 
-    /// Returns the time at which the staged snapshot was announced.
+    /// Returns the time at which the transfer of the incoming snapshot began, or `None` if there is no such snapshot.
     pub(in crate::node) fn began(&self) -> Option<Duration> {
         self.staged.as_ref().map(|staged| staged.began)
     }
 
-    /// Clears the inbox when the staged snapshot is installed, which also empties the staging area.
+    /// Clears the inbox because the received snapshot is being installed. The install itself empties the store's
+    /// staging area.
     pub(in crate::node) fn installed(&mut self) {
         self.staged = None;
     }
 
-    /// Discards the staged snapshot, if there is one.
+    /// Discards the partly or fully received snapshot, if there is one.
     ///
     /// # Errors
     /// Returns a [`StorageError`] if the staging area cannot be cleared.
@@ -234,8 +238,8 @@ impl SnapshotInbox {
         }
     }
 
-    /// Resets the idle timer if the staged snapshot comes from `leader`. A leader keeps sending until this member has
-    /// caught up, however slow the transfer is.
+    /// Resets the idle timer of the incoming snapshot if its sender is `leader`, so that the snapshot is not discarded.
+    /// A leader keeps sending until this member has caught up, however slow the transfer is.
     pub(in crate::node) fn keep_from(&mut self, leader: u64) {
         if let Some(staged) = self
             .staged
@@ -246,7 +250,8 @@ impl SnapshotInbox {
         }
     }
 
-    /// Advances by one tick, and discards a staged snapshot that has been idle for too long or is no longer needed.
+    /// Advances the idle timer by one tick. Discards the incoming snapshot if it has been idle for too long or is no
+    /// longer needed.
     ///
     /// # Errors
     /// Returns a [`StorageError`] if the staging area cannot be cleared.

@@ -1,4 +1,5 @@
-//! Snapshots that the leader offers to followers that need truncated entries.
+//! Snapshots that the leader keeps for sending to followers that need truncated log entries. Such a snapshot is called
+//! an offer.
 //!
 //! An offer is kept for a while after a failed transfer, so that the next transfer can resume. While an offer is kept,
 //! the log retains the entries after it; otherwise the receiver would immediately need another snapshot.
@@ -10,13 +11,14 @@ use raft::eraftpb;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
-/// Number of election timeouts for which an idle offer is kept. An offer pins all data that the store has replaced
-/// since it was made.
+/// Number of election timeouts for which the leader keeps a snapshot that is not being sent. The time is limited
+/// because the snapshot keeps the store from freeing any data that has been overwritten since it was taken.
 const IDLE_ELECTIONS_MAX: u32 = 10;
 
-/// A snapshot offered to followers, with the boundaries of the parts read so far.
+/// A snapshot that the leader keeps for sending to followers (an offer), with the start positions of the parts read so
+/// far.
 pub(in crate::node) struct SnapshotOffer {
-    /// Id of the offer, unique on this member across restarts.
+    /// Id of the snapshot, unique on this member across restarts.
     pub(in crate::node) id: u64,
     snapshot: Snapshot,
     part_bytes: usize,
@@ -45,7 +47,8 @@ impl SnapshotOffer {
         members.voters.contains(&member) || members.learners.contains(&member)
     }
 
-    /// Returns the snapshot as raft sees it: its metadata, with the offer's id in place of the data.
+    /// Returns the snapshot in the form that raft handles: only the metadata, with the snapshot's id in place of the
+    /// data.
     fn announcement(&self) -> eraftpb::Snapshot {
         let mut announcement = eraftpb::Snapshot::default();
         let metadata = announcement.mut_metadata();
@@ -56,8 +59,8 @@ impl SnapshotOffer {
         announcement
     }
 
-    /// Reads part `number`, counted from 1, leaving the sender and cluster id unset. Returns `None` if the previous
-    /// part has not been read yet or was the last.
+    /// Reads part `number` of the snapshot, counted from 1. The part's sender and cluster id fields are left unset.
+    /// Returns `None` if the previous part has not been read yet or was the last.
     ///
     /// # Errors
     /// Returns a [`StorageError`] if the store cannot be read.
@@ -105,7 +108,8 @@ struct HeldOffer {
     idle_ticks: u32,
 }
 
-/// The leader's current snapshot offers, by receiver. Several receivers may share one offer.
+/// The snapshots that the leader currently keeps for sending (offers), by receiving member. Several receivers may share
+/// one snapshot.
 pub(in crate::node) struct SnapshotOffers {
     next_id: u64,
     part_bytes: usize,
@@ -113,7 +117,8 @@ pub(in crate::node) struct SnapshotOffers {
 }
 
 impl SnapshotOffers {
-    /// Creates an empty set of offers. `boot_nonce` is a random number that differs for each start.
+    /// Creates an empty set of snapshots for followers. `boot_nonce` is the first snapshot id, and must be a random
+    /// number that differs for each start.
     pub(in crate::node) fn new(boot_nonce: u64, part_bytes: usize) -> SnapshotOffers {
         SnapshotOffers {
             next_id: boot_nonce,
@@ -122,8 +127,8 @@ impl SnapshotOffers {
         }
     }
 
-    /// Returns the raft snapshot to announce to member `to`. Reuses an existing offer if the log still has all entries
-    /// after it.
+    /// Returns the snapshot that raft should send to member `to`, as metadata without the data. Reuses a snapshot that
+    /// is already kept if the log still has all entries after it, and takes a new one otherwise.
     ///
     /// # Errors
     /// Returns a [`StorageError`] if a new snapshot cannot be taken.
@@ -155,7 +160,7 @@ impl SnapshotOffers {
         Ok(announcement)
     }
 
-    /// Returns the offer announced to member `to` and marks it as being sent.
+    /// Returns the snapshot that `announce` chose for member `to`, and marks it as being sent.
     pub(in crate::node) fn send(&mut self, to: u64) -> Option<Arc<SnapshotOffer>> {
         let held = self.held.get_mut(&to)?;
         held.sending = true;
@@ -175,12 +180,13 @@ impl SnapshotOffers {
         Some(index)
     }
 
-    /// Returns the lowest index of any offer. The log must keep all entries after it.
+    /// Returns the lowest log index of any snapshot kept for a follower. The log must keep all entries after that
+    /// index.
     pub(in crate::node) fn lowest_index(&self) -> Option<u64> {
         self.held.values().map(|held| held.offer.index()).min()
     }
 
-    /// Advances by one tick, and drops offers that have been idle for too long.
+    /// Advances the idle timers by one tick, and drops the snapshots that have not been in transfer for too long.
     pub(in crate::node) fn tick(&mut self, election_ticks: u32) {
         self.held.retain(|_, held| {
             held.idle_ticks += 1;
@@ -191,7 +197,7 @@ impl SnapshotOffers {
         });
     }
 
-    /// Drops all offers after this member has lost leadership.
+    /// Drops all snapshots kept for followers. Called when this member loses leadership.
     pub(in crate::node) fn withdraw(&mut self) {
         self.held.clear();
     }

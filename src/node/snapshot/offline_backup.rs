@@ -7,7 +7,7 @@ use crate::platform::{Disk, blocking};
 use crate::state::{State, Version};
 use crate::storage::{Backup, Durability, LoadedStore, Storage};
 
-/// Maximum size of the entries read in one batch, in bytes.
+/// Maximum total size of the log entries read in one batch, in bytes.
 const ENTRIES_BYTES: u64 = 16 << 20;
 
 /// Creates a backup from a copy of a stopped member's disk.

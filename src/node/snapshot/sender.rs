@@ -13,7 +13,8 @@ use bytes::Bytes;
 use prost::Message as _;
 use std::sync::Arc;
 
-/// Maximum number of consecutive responses that request a part other than the next one.
+/// Maximum number of consecutive responses in which the receiver requests a snapshot part out of sequence. Beyond it,
+/// the transfer fails.
 const REPEATS_MAX: u32 = 8;
 
 /// Failure of a snapshot transfer.

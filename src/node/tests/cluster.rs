@@ -20,7 +20,8 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
 pub(super) const HEARTBEAT: Duration = Duration::from_millis(100);
-/// Truncation threshold, low enough that a briefly absent member needs a snapshot.
+/// Number of applied entries after which the log is truncated. It is low enough that a briefly absent member needs a
+/// snapshot.
 pub(super) const SNAPSHOT_COUNT: u64 = 40;
 pub(super) const ELECTION: Duration = Duration::from_secs(1);
 
@@ -59,7 +60,7 @@ impl ConsistencyObserver {
         self.0.lock().unwrap().installed
     }
 
-    /// Disables the digest assertion, for tests that corrupt a member on purpose.
+    /// Disables the assertion that all members have the same state digest, for tests that corrupt a member on purpose.
     pub(super) fn let_members_differ(&self) {
         self.0.lock().unwrap().may_differ = true;
     }
@@ -110,7 +111,8 @@ impl Observer for ConsistencyObserver {
     }
 }
 
-/// Handles and exit error of a member's current run. Reset on every crash.
+/// Handles to a running test member, and the error with which it stopped, if any. They are reset when the member
+/// crashes.
 #[derive(Default)]
 pub(super) struct MemberRunState {
     pub(super) node: Option<Node>,
@@ -168,7 +170,7 @@ impl NodeTestCluster {
         })
     }
 
-    /// Starts a cluster, passing each member's default configuration through `how`.
+    /// Starts a cluster, passing each member's default configuration through `configure`.
     pub(super) fn start_with_config(
         size: u64,
         seed: u64,
@@ -182,7 +184,8 @@ impl NodeTestCluster {
         }
     }
 
-    /// Starts a cluster whose members advertise `version` and expect peers of other versions.
+    /// Starts a cluster whose members advertise `version` and are configured to run alongside members of other
+    /// versions.
     pub(super) fn start_at_version(version: Version, size: u64, seed: u64) -> NodeTestCluster {
         let cluster = NodeTestCluster::start(size, seed);
         cluster
@@ -205,8 +208,8 @@ impl NodeTestCluster {
         tokio::spawn(compaction.unwrap().run(retention));
     }
 
-    /// Boots a joining member with the next free id, and returns that id. The member must already have been added to
-    /// the cluster, and it fetches its ids from its peers.
+    /// Starts a new member that joins the running cluster, and returns its id, which is the next free one. The member
+    /// must already have been added to the cluster. It fetches the cluster id and its own id from its peers.
     pub(super) fn join(&mut self, seed: u64) -> u64 {
         let id = self.members.len() as u64 + 1;
         let config = Config {
@@ -334,7 +337,7 @@ impl NodeTestCluster {
         Handle::current().resume(self.member(id).machine.id());
     }
 
-    /// Waits until all members have applied their whole logs and have equal states. Returns the applied index.
+    /// Waits until all members have applied their whole logs and have equal states. Returns their common applied index.
     pub(super) async fn converge(&self) -> u64 {
         let deadline = Instant::now() + TIMEOUT;
         loop {
@@ -459,12 +462,12 @@ pub(super) async fn write(
     .await
 }
 
-/// Returns the value of `key` in the node's current view.
+/// Returns the value of `key` in the node's latest applied state, without a ReadIndex request.
 pub(super) fn read(node: &Node, key: &str) -> Option<Bytes> {
     read_in(&node.view(), key)
 }
 
-/// Returns the value of `key` in `view`.
+/// Returns the value of `key` in the state snapshot `view`.
 pub(super) fn read_in(view: &View, key: &str) -> Option<Bytes> {
     let range = Range {
         range: RawRange {

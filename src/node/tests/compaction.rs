@@ -7,8 +7,8 @@ use tokio::time::{Instant, sleep};
 
 const MINUTE: Duration = Duration::from_secs(60);
 
-/// Writes `writes` values of `bytes` bytes every second for an hour of virtual time. Returns the store's size after ten
-/// minutes and at the end.
+/// Writes `writes` values of `bytes` bytes every second for an hour of virtual time. Returns the store's size in bytes
+/// after ten minutes and at the end.
 fn sizes(retention: Retention, writes: u64, bytes: usize) -> (u64, u64) {
     simulate(150, 0.0, move || async move {
         let cluster = NodeTestCluster::start_with_config(1, 150, |config| Config {

@@ -1,4 +1,5 @@
-//! Tests that corruption checks detect a member whose state has diverged because of a planted startup bug.
+//! Tests that corruption checks detect a member whose state has diverged. The tests cause the divergence by enabling a
+//! known bug (a planted bug) while the member restarts.
 
 use super::cluster::{NodeTestCluster, TIMEOUT, simulate, write};
 use super::members::{propose_as, propose_until_ok};
@@ -18,7 +19,7 @@ fn start(seed: u64, at_start: bool, every: Duration) -> NodeTestCluster {
     })
 }
 
-/// Restarts member `id` with a different auth revision than its peers.
+/// Corrupts member `id` by restarting it with a planted bug that makes its auth revision differ from that of its peers.
 async fn corrupt(cluster: &NodeTestCluster, id: u64) {
     cluster.observer.let_members_differ();
     cluster.crash(id);

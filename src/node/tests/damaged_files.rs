@@ -26,7 +26,7 @@ use tokio::time::Instant;
 
 const SEED: u64 = 20_240;
 const MUTATIONS: u64 = 2_500;
-/// Time after which a start counts as hung.
+/// Time after which a member's startup counts as hung.
 const TIMEOUT: Duration = Duration::from_secs(30);
 const STORE: &str = "member.redb";
 const COMMITS: &str = "member.commits";
@@ -78,7 +78,7 @@ fn config() -> Config {
     Config::for_test(1, vec![member])
 }
 
-/// Creates a temporary directory, in memory if possible, to spare the disk.
+/// Creates a temporary directory, on a RAM-backed file system if possible, to avoid disk writes.
 fn directory() -> TempDir {
     TempDir::new_in("/dev/shm")
         .or_else(|_| TempDir::new())
@@ -100,8 +100,8 @@ fn write(directory: &Path, files: &DataFiles) {
     }
 }
 
-/// Starts a member on `directory`, applies `ops` and stops it. Returns the files as they were before the stop, as a
-/// kill would leave them.
+/// Starts a member on `directory`, applies `ops` and stops the member. Returns the contents of its files just before
+/// the stop, which is what killing the process would leave.
 async fn run(directory: &Path, ops: Vec<Op>) -> DataFiles {
     let (stop, stopped) = watch::channel(false);
     let (config, disk) = (config(), disk(directory));
@@ -138,8 +138,8 @@ fn put(key: String, value: usize) -> Op {
     })
 }
 
-/// Returns puts and, if `auth` is set, operations that create users, roles and tokens. Auth is enabled late because the
-/// test proposes anonymously.
+/// Returns the operations for a test run: puts and, if `auth` is set, operations that create users, roles and tokens.
+/// Auth is enabled only after the users and roles exist, because the test proposes as an anonymous caller.
 fn ops(auth: bool) -> Vec<Op> {
     let mut ops: Vec<Op> = (0..40)
         .map(|at| put(format!("foo/{}", at % 15), at * 50))
@@ -225,13 +225,13 @@ fn block_on<T>(future: impl Future<Output = T>) -> T {
     output
 }
 
-/// A data directory at three points of a short run.
+/// Contents of a data directory at three points of a short run.
 struct DataDirStates {
-    /// After the first half of the run and a clean shutdown.
+    /// The files after the first half of the run and a clean shutdown.
     older: DataFiles,
-    /// At the end of the run, as a kill would leave it.
+    /// The files at the end of the run, as killing the process would leave them.
     killed: DataFiles,
-    /// At the end of the run, after a clean shutdown.
+    /// The files at the end of the run, after a clean shutdown.
     stopped: DataFiles,
 }
 
@@ -267,7 +267,8 @@ const DAMAGE_KINDS: [&str; 12] = [
     "a deleted file",
 ];
 
-/// Applies one random kind of damage to one of `files`. Returns the kind's index and a description.
+/// Damages one of `files` in a randomly chosen way. Returns the index of that kind of damage in `DAMAGE_KINDS`, and a
+/// description.
 fn damage(files: &mut DataFiles, older: &DataFiles, rng: &mut SplitMix64) -> (usize, String) {
     let name = match rng.below(10) {
         0 => COMMITS,
@@ -336,7 +337,8 @@ struct DamageCounts {
     served: u64,
 }
 
-/// Runs all mutations, sending a description of each one before it starts.
+/// Repeatedly damages a data directory and opens it. Sends a description of each damage to `progress` before trying it.
+/// Returns the counts of rejected and recovered directories for each kind of damage.
 fn fuzz(progress: &mpsc::Sender<String>) -> [DamageCounts; DAMAGE_KINDS.len()] {
     let states = record_data_dir_states();
     let baselines = [&states.killed, &states.stopped].map(|files| {

@@ -45,7 +45,8 @@ fn add(id: u64, learner: bool) -> Op {
     }))
 }
 
-/// Returns the operation with which a full server publishes its name at startup.
+/// Returns the operation with which a member publishes its name at startup. The tests propose it themselves, because
+/// they run only the node and not the whole server.
 fn publish_op(id: u64) -> Op {
     Op::Member(MemberOp::Publish(MemberPublish {
         id,

@@ -262,7 +262,8 @@ fn entry_above_size_limit_is_rejected() {
     });
 }
 
-/// A restarted follower catches up on maximum-size entries that together exceed one frame.
+/// A restarted follower catches up on maximum-size log entries that together are too large for one gRPC message between
+/// peers.
 #[test]
 fn follower_catches_up_on_large_entries() {
     simulate(11, 0.0, || async {

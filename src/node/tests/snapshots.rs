@@ -4,8 +4,8 @@ use super::cluster::{NodeTestCluster, SNAPSHOT_COUNT, TIMEOUT, read, simulate, w
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-/// Numbers of disk operations after which the power is cut. The range covers more than staging and installing a
-/// snapshot take.
+/// Points at which the test cuts the power, as counts of disk operations. The range extends beyond the number of
+/// operations needed to receive and install a snapshot.
 const POWER_CUT_POINTS: std::ops::Range<u64> = 0..160;
 
 async fn write_many(cluster: &NodeTestCluster, through: u64, from: u64, count: u64) {

@@ -11,7 +11,8 @@ use tokio::time::{Instant, sleep};
 const SEEDS: u64 = 50;
 const FAULTS: u64 = 8;
 const WRITERS: u64 = 4;
-/// Truncation threshold, low enough that most members need a snapshot after a fault.
+/// Number of applied entries after which the log is truncated. It is low enough that most members need a snapshot after
+/// a fault.
 const SNAPSHOT_COUNT: u64 = 10;
 
 /// Random number generator. Each task has its own, so that an extra random value in one task does not affect the
@@ -61,7 +62,7 @@ fn members_agree_and_keep_acknowledged_writes_under_random_faults() {
     );
 }
 
-/// Runs one seed and returns the number of acknowledged writes and of installed snapshots.
+/// Runs the stress test with one seed. Returns the number of acknowledged writes and the number of installed snapshots.
 async fn run_seed(seed: u64) -> (u64, u64) {
     let cluster = Arc::new(NodeTestCluster::start_with(
         3,

@@ -12,7 +12,8 @@ use tokio::time::{Instant, sleep};
 
 const TTL: Duration = Duration::from_secs(2);
 
-/// Allowance for the delay from a tick through the log to every member, once for the use and once for the expiry.
+/// Extra time allowed for a token's expiry. It covers the delay from a tick until every member has applied the
+/// resulting log entry, once for the token's refresh and once for its expiry.
 const PROPAGATION_DELAY: Duration = Duration::from_millis(400);
 
 /// Proposes `op` as the internal caller, which has every permission.
@@ -60,7 +61,7 @@ async fn login(node: &Node, prefix: u8) -> TokenKey {
     }
 }
 
-/// A token that the test uses every four fifths of a lifetime, on each running member in turn.
+/// A token that the test keeps alive by using it at intervals of 80 % of its TTL, on each running member in turn.
 struct ActiveToken<'a> {
     cluster: &'a NodeTestCluster,
     key: TokenKey,

@@ -1,4 +1,5 @@
-//! Tests of snapshot transfer between two stores, without a network: lost, repeated, corrupted and foreign parts.
+//! Tests of snapshot transfer between two stores, without a network. They cover parts that are lost, repeated,
+//! corrupted or from another snapshot.
 
 use crate::node::snapshot::inbox::{SnapshotInbox, SnapshotPartResult, SnapshotReceiverState};
 use crate::node::snapshot::offers::{SnapshotOffer, SnapshotOffers};
@@ -40,7 +41,7 @@ fn open(member_id: u64) -> (Storage, LoadedStore) {
     .unwrap()
 }
 
-/// Returns a sender's store that has applied auth, v2 and key-value entries.
+/// Returns a store for the sending side, filled with users, a role, a key of the v2 API and ordinary keys.
 fn populated_store() -> Storage {
     let (storage, loaded) = open(SENDER);
     let mut state = State::restore(loaded.image);
@@ -84,7 +85,7 @@ fn populated_store() -> Storage {
     storage
 }
 
-/// Returns the sender's announcement (part 0) and the offer that it refers to.
+/// Returns part 0, which opens a snapshot transfer, and the sender's snapshot that it refers to.
 fn announce(
     offers: &mut SnapshotOffers,
     storage: &Storage,
@@ -151,7 +152,8 @@ impl TransferFixture {
         self.inbox.receive(part, RECEIVER_STATE, &self.to).unwrap()
     }
 
-    /// Sends all parts from `number` on. Returns the message for raft and the number of the last part.
+    /// Sends all snapshot parts from part `number` on. Returns the resulting `MsgSnapshot` for raft and the number of
+    /// the last part.
     fn finish(&mut self, offer: &SnapshotOffer, mut number: u64) -> (Message, u64) {
         loop {
             let result = self.receive(part(offer, number));

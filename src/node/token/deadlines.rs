@@ -1,30 +1,35 @@
 //! Decides on the leader when idle tokens expire. The caller passes in the time of the leader's monotonic clock.
 //!
-//! A token expires 1.25 lifetimes after this leader applied its login or its last refresh. A new leader gives every
-//! token the full time again. No per-token deadline is stored. The state orders tokens by the index of their last
-//! entry, and entries are applied in index order, so a few samples of (time, applied index) identify the expired
-//! tokens.
+//! A token expires 1.25 lifetimes (TTLs) after this leader applied its login or its last refresh. A new leader gives
+//! every token the full time again.
+//!
+//! No per-token deadline is stored. The state orders tokens by the log index of their login or last refresh, and
+//! entries are applied in index order. A few samples of (time, applied index) are therefore enough to identify the
+//! expired tokens.
 
 use std::collections::VecDeque;
 use std::time::Duration;
 
-/// Number of samples kept per lifetime. Sampling can delay an expiry by up to one lifetime divided by this number.
+/// Number of (time, applied index) samples that the leader keeps per token lifetime. Sampling can delay a token's
+/// expiry by up to one lifetime divided by this number.
 const SAMPLES_PER_LIFETIME: u32 = 256;
 
 /// The leader's samples of its applied index over time, used to find expired tokens.
 #[derive(Debug)]
 pub(in crate::node) struct TokenDeadlines {
-    /// Time from a token's last entry to its expiry.
+    /// Time from applying a token's login or last refresh until the token expires.
     expiry_delay: Duration,
-    /// Minimum time between two samples.
+    /// Minimum time between two samples of the applied index.
     spacing: Duration,
-    /// Gap between polls above which the leader is assumed to have been paused, and may have unread reports of use.
+    /// Longest normal gap between two calls of `poll`. After a longer gap, the leader's process is assumed to have been
+    /// paused, and token refreshes may still be waiting to be processed.
     pause_threshold: Duration,
     /// Term in which this member is the leader; `None` if it is not.
     leader_term: Option<u64>,
     /// Samples of (time, applied index), ascending in both.
     samples: VecDeque<(Duration, u64)>,
-    /// Tokens whose last entry is at or before this index have expired; 0 if none have.
+    /// Log index up to which tokens have expired: a token is expired if its login or last refresh is at or before this
+    /// index. It is 0 if no token has expired.
     due: u64,
     last_poll: Duration,
 }
@@ -43,8 +48,8 @@ impl TokenDeadlines {
         }
     }
 
-    /// Records the term in which this member is the leader, or `None` if it is not. Returns true if that is a change,
-    /// which gives every token its full time again.
+    /// Records the term in which this member is the leader, or `None` if it is not. Returns true if the value has
+    /// changed, in which case every token's lifetime starts again.
     pub(in crate::node) fn set_leader_term(&mut self, term: Option<u64>) -> bool {
         let changed = self.leader_term != term;
         if changed {
@@ -69,8 +74,9 @@ impl TokenDeadlines {
         self.samples.push_back((now, index));
     }
 
-    /// Returns the log index up to which tokens have expired. Returns `None` if no token has, if this member is not the
-    /// leader, or if it has just resumed from a pause.
+    /// Returns the log index up to which tokens have expired: a token is expired if its login or last refresh is at or
+    /// before that index. Returns `None` if no token has expired, if this member is not the leader, or if its process
+    /// has just resumed from a pause.
     pub(in crate::node) fn poll(&mut self, now: Duration) -> Option<u64> {
         while let Some((when, index)) = self.samples.front().copied()
             && when + self.expiry_delay <= now
@@ -88,7 +94,7 @@ impl TokenDeadlines {
 mod tests {
     use super::*;
 
-    /// Token lifetime, chosen so that 1.25 lifetimes are 10 s.
+    /// Token lifetime in the tests. Idle tokens expire after 1.25 lifetimes, which makes a round 10 s.
     const LIFETIME: Duration = Duration::from_secs(8);
 
     /// Polls every 100 ms up to `until_ms` and returns the last result.

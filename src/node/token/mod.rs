@@ -1,6 +1,6 @@
 //! Refreshes simple tokens that are in use and expires idle ones, through internal proposals made on ticks. Every
-//! member reports the uses that it has seen, but only the leader proposes expiry. Whether a token expires is decided
-//! when the entry is applied.
+//! member proposes a refresh for the tokens that its clients have used, but only the leader proposes expiry. Whether a
+//! token really expires is decided when the expiry entry is applied.
 
 mod deadlines;
 mod planted_login_queue;
@@ -33,7 +33,7 @@ pub(in crate::node) struct TokenKeeper {
     deadlines: TokenDeadlines,
     report: Option<InternalProposal>,
     expiry: Option<InternalProposal>,
-    /// Used only by the planted bug `TokenKeeperLockCycle`.
+    /// Queue of applied logins, used only by the planted bug `TokenKeeperLockCycle`.
     planted_login_queue: PlantedLoginQueue,
 }
 
@@ -64,14 +64,15 @@ impl TokenKeeper {
         }
     }
 
-    /// Records the current time for the applied index of `state`.
+    /// Records that the applied index of `state` has been reached by now. The leader derives token expiry times from
+    /// these samples.
     pub(in crate::node) fn applied(&mut self, state: &State) {
         let index = state.meta().applied_index;
         self.deadlines.applied(self.clock.mono(), index);
     }
 
-    /// Planted bug: queues the applied logins for the next tick and waits for free capacity. Only a tick frees
-    /// capacity, so the event loop deadlocks if the queue is full.
+    /// Planted bug: queues the applied logins for the next tick, and waits while the queue is full. Only a tick empties
+    /// the queue, and ticks run in the same event loop, so a full queue deadlocks the loop.
     pub(in crate::node) async fn planted_wait_for_login_queue(&self, effects: &[EntryEffects]) {
         if planted(Bug::TokenKeeperLockCycle) {
             let writes = effects.iter().flat_map(|effects| &effects.writes);
@@ -82,8 +83,8 @@ impl TokenKeeper {
         }
     }
 
-    /// Returns the proposals that are due. The refresh comes first, so that a use is applied before an expiry of the
-    /// same token.
+    /// Returns the token refresh and token expiry proposals that are due. The refresh comes first, so that a token that
+    /// was just used is refreshed before its expiry is applied.
     pub(in crate::node) fn tick(
         &mut self,
         state: &State,

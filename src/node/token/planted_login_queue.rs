@@ -1,5 +1,6 @@
-//! A small bounded queue between applying logins and expiring tokens, used only by a planted bug. etcd up to 3.1.3 had
-//! such a queue, and a lock that both sides needed (#7492). Here the event loop runs both sides in turn.
+//! A small bounded queue between the code that applies logins and the code that expires tokens, used only by a planted
+//! bug. etcd up to 3.1.3 had such a queue, and a lock that both its producer and its consumer needed (#7492). Here,
+//! producer and consumer take turns in the event loop.
 
 use tokio::sync::Semaphore;
 
@@ -14,7 +15,7 @@ impl PlantedLoginQueue {
         PlantedLoginQueue(Semaphore::new(PLANTED_QUEUE_CAPACITY))
     }
 
-    /// Adds this many logins, waiting while the queue is full.
+    /// Adds `logins` logins to the queue, waiting while it is full.
     pub(in crate::node) async fn put(&self, logins: usize) {
         for _ in 0..logins {
             if let Ok(permit) = self.0.acquire().await {

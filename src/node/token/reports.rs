@@ -1,30 +1,30 @@
-//! Decides which token uses this member reports through the log, and when. The caller passes in the time of the
-//! member's monotonic clock.
+//! Decides when this member reports the use of a token. A report is a log entry that refreshes the tokens it lists. The
+//! caller passes in the time of the member's monotonic clock.
 //!
-//! A token is reported at most once per quarter of a lifetime. A use within a quarter after a report needs no report of
-//! its own, because the leader keeps a token for 1.25 lifetimes after a report. A report with an unknown outcome is
-//! repeated, which is harmless.
+//! A token is reported at most once per quarter of its lifetime. Further uses within that quarter need no report,
+//! because the leader keeps a token for 1.25 lifetimes after a report. A report with an unknown outcome is repeated,
+//! which is harmless.
 
 use crate::state::TokenKey;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
-/// Maximum number of tokens in one report. That is 48 kB, or ten thousand tokens per second with one report per 100 ms
-/// tick.
+/// Maximum number of tokens in one report (a log entry that refreshes tokens). A full report is 48 kB. At one report
+/// per 100 ms tick, a member can refresh ten thousand tokens per second.
 const TOKENS_PER_REPORT_MAX: usize = 1024;
 
-/// Tracks which token uses have been reported through the log and which still need a report.
+/// Tracks which used tokens this member has already refreshed through a log entry (a report), and which still need one.
 #[derive(Debug)]
 pub(in crate::node) struct TokenUseReporter {
-    /// Period after a report during which further uses of the same token need no report.
+    /// Time after a token's refresh during which further uses of that token need no new refresh.
     cover_period: Duration,
-    /// Time after which an unconfirmed report is repeated.
+    /// Time after which a token refresh proposal that has not been applied is repeated.
     retry_timeout: Duration,
-    /// Tokens that have been used and still need a report.
+    /// Tokens that have been used and still need to be refreshed through the log.
     unreported: BTreeSet<TokenKey>,
-    /// Time of each token's last report, while that report still covers new uses.
+    /// Time at which each token's last refresh was proposed. A token is removed once `cover_period` has passed.
     reported: BTreeMap<TokenKey, Duration>,
-    /// The reports in `reported`, ordered by time. May contain stale entries.
+    /// The contents of `reported` as (time, token) pairs, oldest first. May contain outdated pairs.
     order: VecDeque<(Duration, TokenKey)>,
     in_flight: Option<InFlightReport>,
 }
@@ -69,8 +69,8 @@ impl TokenUseReporter {
         self.unreported.extend(uncovered);
     }
 
-    /// Returns the tokens to report now, omitting those that no longer exist. Returns `None` if there are none or an
-    /// earlier report is in flight.
+    /// Returns the used tokens to refresh in the next log entry, omitting those that no longer exist. Returns `None` if
+    /// there are none or an earlier refresh is still in flight.
     pub(in crate::node) fn next(
         &mut self,
         now: Duration,
@@ -101,18 +101,19 @@ impl TokenUseReporter {
         Some(tokens)
     }
 
-    /// Whether the report in flight has been pending for so long that it counts as lost.
+    /// Whether the token refresh proposal in flight has been pending for so long that it counts as lost.
     pub(in crate::node) fn is_overdue(&self, now: Duration) -> bool {
         let report = self.in_flight.as_ref();
         report.is_some_and(|report| report.sent + self.retry_timeout <= now)
     }
 
-    /// Records that the report in flight has been applied.
+    /// Records that the token refresh proposal in flight has been applied.
     pub(in crate::node) fn arrived(&mut self) {
         self.in_flight = None;
     }
 
-    /// Records that the report in flight has an unknown outcome, so that its tokens are reported again.
+    /// Records that the token refresh proposal in flight has an unknown outcome, so that its tokens are included in the
+    /// next one.
     pub(in crate::node) fn lost(&mut self) {
         for key in self.in_flight.take().into_iter().flat_map(|r| r.tokens) {
             self.reported.remove(&key);
@@ -134,7 +135,7 @@ mod tests {
         }
     }
 
-    /// Returns the indices of the tokens reported at time `ms`, in milliseconds.
+    /// Returns the login indices of the tokens that are due for a refresh at time `ms`, in milliseconds.
     fn next(reports: &mut TokenUseReporter, ms: u64) -> Vec<u64> {
         let tokens = reports.next(Duration::from_millis(ms), |_| true);
         let tokens = tokens.into_iter().flatten();

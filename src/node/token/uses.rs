@@ -1,5 +1,5 @@
-//! Collects the tokens that calls on this member have presented. Calls add tokens and the event loop drains them,
-//! without waiting for each other.
+//! Collects the tokens that requests to this member have used. Request handlers add tokens and the event loop drains
+//! them, without waiting for each other.
 
 use crate::state::TokenKey;
 use std::collections::BTreeSet;
@@ -11,7 +11,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 pub(in crate::node) struct TokenUses(Mutex<BTreeSet<TokenKey>>);
 
 impl TokenUses {
-    /// Records that a call has used the token.
+    /// Records that a request has used the token identified by `key`.
     pub(in crate::node) fn record(&self, key: TokenKey) {
         self.used().insert(key);
     }

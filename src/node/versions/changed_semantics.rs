@@ -1,6 +1,5 @@
-//! Identifies requests that every member can decode but that builds before 0.1.0 apply differently. Such builds cannot
-//! be distinguished from other members that send no version, so these requests are held back until every member sends
-//! one.
+//! Identifies requests that every member can decode, but that builds before 0.1.0 apply differently. A member that
+//! sends no version might be such a build, so these requests are rejected until every member sends a version.
 
 use crate::state::{Caller, DeleteRange, Identity, MemberOp, Op, Range, State, Txn, TxnOp};
 

@@ -39,7 +39,8 @@ pub(in crate::node) fn admit(other: Version, cluster: Version) -> Result<(), Sta
     Err(status)
 }
 
-/// Returns the cluster version if `status` rejects a member of version `own` as too old.
+/// Returns the cluster version from `status`, if `status` is a peer's error saying that this member's version `own` is
+/// too old.
 pub(in crate::node) fn cluster_version_in_error(own: Version, status: &Status) -> Option<Version> {
     let cluster = get(CLUSTER_VERSION_KEY, status.metadata())?;
     (!is_earlier_build(own)).then_some(cluster)

@@ -37,8 +37,9 @@ impl VersionKeeper {
         }
     }
 
-    /// Returns a proposal to raise the cluster version, if one is due. `others` returns the lowest version of the other
-    /// members once all have reported theirs.
+    /// Returns a proposal to raise the cluster version, if this member is the leader and all members support a higher
+    /// one. The callback `others` returns the lowest version among the other members, or `None` if one of them has not
+    /// reported its version.
     pub(in crate::node) fn tick(
         &mut self,
         state: &State,

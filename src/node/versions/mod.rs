@@ -1,6 +1,7 @@
 //! Support for members with different versions in one cluster. Each member sends its version when it connects
-//! ([`handshake`]), and the leader writes the lowest one to the log as the cluster version ([`keeper`]). Entries that
-//! need a higher version must wait for it. Members older than the cluster version are rejected.
+//! ([`handshake`]), and the leader writes the lowest one to the log as the cluster version ([`keeper`]). A log entry
+//! that needs a higher version cannot be appended until the cluster version has risen. Members older than the cluster
+//! version are rejected.
 
 mod changed_semantics;
 pub(in crate::node) mod handshake;
@@ -29,8 +30,8 @@ pub(in crate::node) fn required_cluster_version(
     }
 }
 
-/// Returns the cluster version required for an internal `entry`. All versions that can decode such an entry apply it
-/// identically.
+/// Returns the cluster version required for a log `entry` that the member itself proposes. Only decoding matters here,
+/// because all versions that can decode such an entry apply it identically.
 pub(in crate::node) fn required_version_for_internal(state: &State, entry: &Bytes) -> Version {
     match state.version() >= Version::CURRENT {
         true => Version::OLDEST,
@@ -43,17 +44,18 @@ pub(in crate::node) fn needs_newer_cluster(needed: Version, state: &State) -> bo
     needed > state.version() && !planted(Bug::NewerEntryTooEarly)
 }
 
-/// Whether a member with this version emulates an earlier build, which happens only in simulations. Such a member sends
-/// no version and decodes only what that build could. A real member that advertises an old version still decodes
-/// everything.
+/// Whether a member with this `version` emulates an early build of the server, which happens only in simulations. Such
+/// a member sends no version to its peers, and decodes only the entries that the early build could decode. Outside
+/// simulations, a member that advertises an old version still decodes everything.
 fn is_earlier_build(version: Version) -> bool {
     cfg!(simulated) && version == Version::OLDEST
 }
 
-/// Makes a simulated member of an earlier build reject commands that this build could not decode.
+/// Checks that a member of `version` can decode `command`. The check can fail only in simulations, where a member may
+/// emulate an early build.
 ///
 /// # Errors
-/// Returns the error that the earlier build returned for an unknown entry.
+/// Returns the error that the emulated build returned for an unknown log entry.
 pub(in crate::node) fn check_readable(
     version: Version,
     command: &Command,

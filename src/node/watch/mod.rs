@@ -1,9 +1,10 @@
-//! Open watches and their undelivered events. The event loop queues the changes of each entry, in order, just before it
-//! publishes the view that contains them. Streams fetch the changes at their own pace. A slow watch never blocks the
-//! loop: if its queue overflows, it reads the missed changes from the store.
+//! Open watches and their undelivered events. The event loop queues the key changes of each applied log entry, in
+//! order. Right afterwards it publishes the read view (the state snapshot that serves reads) that contains those
+//! changes. Watch streams fetch the changes at their own pace. A slow watch never blocks the event loop: if its queue
+//! overflows, it reads the missed changes from the store.
 //!
-//! Each auth change rechecks every watch at the change's position among the key changes, so that no later event reaches
-//! a caller who has lost the permission.
+//! After each auth change, the permission of every watch is checked again, before any later key change is queued. No
+//! later event therefore reaches a caller who has lost the permission.
 
 mod queue;
 
@@ -20,11 +21,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::Notify;
 
-/// Effects of one applied entry that are relevant to watches.
+/// Effects of one applied log entry that are relevant to watches.
 pub(super) struct EntryEffects {
-    /// The entry's writes.
+    /// The writes that applying the log entry produced.
     pub(super) writes: Vec<Write>,
-    /// The state after the entry, if the entry changed auth.
+    /// The state after the log entry, if that entry changed the auth state; `None` otherwise.
     pub(super) auth: Option<State>,
 }
 
@@ -46,7 +47,7 @@ pub struct Watches {
 }
 
 struct WatchRegistry {
-    /// Newest view whose changes have all been queued.
+    /// Newest read view (state snapshot). All key changes up to it have been queued for the watches.
     view: Arc<View>,
     /// Next id for a stream or a watch. Ids are never reused.
     next_id: u64,
@@ -71,7 +72,7 @@ struct RegisteredStream {
     watches: BTreeSet<u64>,
     /// Ids of the stream's watches that have an update to fetch.
     ready: BTreeSet<u64>,
-    /// Whether every auth change also wakes the stream.
+    /// Whether every auth change wakes the stream's task, even if none of its watches has an update.
     wakes_on_auth_change: bool,
 }
 
@@ -79,7 +80,8 @@ struct RegisteredStream {
 #[derive(Default)]
 struct WatchStreamSignals {
     wake: Notify,
-    /// See [`WatchStream::has_missed_auth_changes`].
+    /// Whether this member has skipped auth changes by installing a snapshot. See
+    /// [`WatchStream::has_missed_auth_changes`].
     missed_auth_changes: AtomicBool,
 }
 
@@ -98,9 +100,9 @@ impl Watches {
         }
     }
 
-    /// Queues the entries' changes for the watches and publishes `view` to readers. Both happen under one lock, so that
-    /// a client never sees reads ahead of watches or the reverse. `installed` means that a snapshot replaced the state
-    /// first.
+    /// Queues the key changes of newly applied log entries for the watches, and publishes the state snapshot `view` to
+    /// readers. Both happen under one lock, so that a client never sees reads ahead of watches or the reverse.
+    /// `installed` means that a raft snapshot replaced the state before these entries were applied.
     pub(super) fn announce(
         &self,
         effects: Vec<EntryEffects>,
@@ -196,7 +198,8 @@ impl WatchRegistry {
         }
     }
 
-    /// Cancels the watches whose callers lack permission in `state`. They receive no events after `revision`.
+    /// Cancels the watches whose callers lack the permission for them in `state`. Those watches receive no events after
+    /// `revision`.
     fn recheck(&mut self, state: &State, revision: i64) {
         if planted(Bug::WatchSurvivesRevocation) {
             return;
@@ -217,8 +220,8 @@ impl WatchRegistry {
         }
     }
 
-    /// Handles a snapshot install. The changes between the last view and the snapshot were never queued, so watches
-    /// must read them from the store.
+    /// Makes all watches catch up from the store after a raft snapshot has been installed. The key changes between the
+    /// previous state and the snapshot were never queued for them.
     fn skip_to_snapshot(&mut self, state: &State, rechecks: bool) {
         let seen = self.view.state.meta().kv_revision;
         self.notify_auth_change();
@@ -276,8 +279,9 @@ pub struct WatchStream {
 }
 
 impl WatchStream {
-    /// Opens a watch from revision `start`, or from the next change if `start` is 0. The permission is checked on the
-    /// newest view whose changes have been queued. Returns that view, and the watch's id or the permission error.
+    /// Opens a watch from revision `start`, or from the next change if `start` is 0. The caller's permission is checked
+    /// against the newest read view (state snapshot). Returns that read view, together with the watch's id or the
+    /// permission error.
     pub fn open(
         &self,
         caller: Caller,
@@ -323,9 +327,9 @@ impl WatchStream {
         }
     }
 
-    /// Whether the member has skipped auth changes by installing a snapshot. A watch may have lost and regained its
-    /// permission in between, so no watch of the stream may deliver further events. Check this after fetching events
-    /// and before sending them.
+    /// Whether this member has skipped auth changes by installing a snapshot. During the skipped changes, a watch may
+    /// have lost and regained its permission, so no watch of this stream may deliver further events. Check this after
+    /// fetching events and before sending them.
     pub(crate) fn has_missed_auth_changes(&self) -> bool {
         self.signals.missed_auth_changes.load(Ordering::Acquire)
     }
@@ -340,7 +344,8 @@ impl WatchStream {
         self.signals.wake.notified().await;
     }
 
-    /// Removes and returns the pending update of one watch, with the watch's id.
+    /// Takes the pending update of one of the stream's watches, and returns it with the watch's id. Returns `None` if
+    /// no watch has an update.
     pub fn news(&self) -> Option<(u64, WatchUpdate)> {
         let mut registry = self.watches.lock();
         let stream = registry.streams.get_mut(&self.id)?;
@@ -350,10 +355,12 @@ impl WatchStream {
         Some((number, watch.queue.take(view)))
     }
 
-    /// Switches a lagging watch back to queued events after it has read everything before `revision` from the store.
+    /// Switches a lagging watch back to receiving queued events. Call this after the watch has read all changes before
+    /// `revision` from the store.
     ///
     /// # Errors
-    /// Returns the newest view if it already contains `revision`. The watch must then continue reading from that view.
+    /// Returns the newest read view (state snapshot) if the store has reached `revision` in the meantime. The watch is
+    /// then still behind, and must continue reading from that read view.
     pub fn caught_up(&self, watch: u64, revision: i64) -> Result<(), Arc<View>> {
         let mut registry = self.watches.lock();
         let view = Arc::clone(&registry.view);
@@ -373,7 +380,7 @@ impl WatchStream {
         (!has_updates).then(|| registry.view.state.meta().kv_revision)
     }
 
-    /// Returns the newest view whose changes have all been queued for watches.
+    /// Returns the newest read view (state snapshot). All key changes up to it have been queued for the watches.
     pub fn view(&self) -> Arc<View> {
         Arc::clone(&self.watches.lock().view)
     }

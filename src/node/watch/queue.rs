@@ -1,5 +1,5 @@
-//! The undelivered events of one watch: some queued changes, possibly followed by a revision from which the watch must
-//! read the store.
+//! The undelivered events of one watch. They are queued in memory up to a limit. Beyond that limit, the queue only
+//! records the revision from which the watch must read the missed changes from the store.
 
 use crate::node::View;
 use crate::planted::{Bug, planted};
@@ -17,12 +17,13 @@ const BYTES_MAX: usize = 1 << 20;
 pub struct WatchUpdate {
     /// Queued changes, in revision order.
     pub changes: Vec<(KvRevision, KvRecord)>,
-    /// Revision from which the watch must read the store, until it calls [`super::WatchStream::caught_up`]; `None` if
-    /// it has not fallen behind.
+    /// Revision from which the watch must read its missed changes from the store, or `None` if it has not fallen
+    /// behind. No further changes are queued for the watch until [`super::WatchStream::caught_up`] is called.
     pub behind: Option<i64>,
     /// Last revision that may be delivered and the reason for the cancellation, if the watch has been cancelled.
     pub ended: Option<(i64, ApplyError)>,
-    /// Newest view whose changes have all been queued for watches.
+    /// Newest read view (state snapshot) at the time of this update. All key changes up to it have been queued for the
+    /// watches.
     pub view: Arc<View>,
 }
 
@@ -32,9 +33,11 @@ pub(super) struct WatchQueue {
     bytes: usize,
     /// Start revision of the watch. Earlier changes are skipped.
     from: i64,
-    /// Revision from which the watch must read the store, until the stream fetches this update.
+    /// Revision from which the watch must read its missed changes from the store, if it has fallen behind. It is
+    /// cleared when the watch stream fetches it.
     behind: Option<i64>,
-    /// Whether the stream has fetched `behind` and is reading from the store.
+    /// Whether the watch stream has fetched the revision in `behind` and is now reading the missed changes from the
+    /// store.
     is_reading_store: bool,
     ended: Option<(i64, ApplyError)>,
 }
@@ -45,8 +48,8 @@ impl WatchQueue {
         self.from = revision;
     }
 
-    /// Queues a change, or falls behind if the queue is full. Returns true if the stream has an update to fetch as a
-    /// result.
+    /// Queues a key change. If the queue is full, marks the watch as lagging instead, so that it reads the change from
+    /// the store. Returns true if the watch stream has an update to fetch as a result.
     pub(super) fn push(&mut self, at: KvRevision, record: &KvRecord) -> bool {
         if self.ended.is_some()
             || self.behind.is_some()
@@ -69,7 +72,8 @@ impl WatchQueue {
         true
     }
 
-    /// Makes the watch read from the store, starting at `revision` or at its start revision if that is later.
+    /// Marks the watch as lagging, so that it reads its changes from the store. Reading starts at `revision`, or at the
+    /// watch's start revision if that is later.
     pub(super) fn fall_behind(&mut self, revision: i64) {
         let revision = match planted(Bug::WatchGoesBack) && self.changes.is_empty() {
             true => revision,
@@ -100,7 +104,7 @@ impl WatchQueue {
         self.changes.len()
     }
 
-    /// Whether the watch must read from the store, or is doing so.
+    /// Whether the watch has fallen behind, so that it must read missed changes from the store or is already doing so.
     pub(super) fn is_behind(&self) -> bool {
         self.behind.is_some() || self.is_reading_store
     }

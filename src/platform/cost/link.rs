@@ -1,5 +1,5 @@
-//! A simulated link with limited bandwidth. Its connections take turns, one packet each, as TCP connections do at a
-//! bottleneck. Within one connection all data, including pings, queues behind earlier writes.
+//! A simulated network link with limited bandwidth. The connections on it take turns, one packet each, as TCP
+//! connections do at a bottleneck. Within one connection, all data, including pings, queues behind earlier writes.
 
 use crate::platform::Sleep;
 use bytes::{Buf as _, Bytes};
@@ -11,16 +11,18 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::Instant;
 
-/// Number of full packets that a link carries per second. A higher rate would slow the simulation down.
+/// Number of full packets that a simulated network link carries per second. Together with the bandwidth, it determines
+/// the packet size. More packets would slow the simulation down.
 const PACKETS_PER_SECOND: u64 = 50;
 
 /// Maximum packet size in bytes.
 const PACKET_BYTES_MAX: usize = 16 << 10;
 
-/// Shortest sleep of the simulated runtime. A shorter delay is added to that of the next packet.
+/// Shortest sleep that the simulated runtime supports. A packet with a shorter delay arrives at once, and its delay is
+/// added to that of the next packet.
 const TIMER_RESOLUTION: Duration = Duration::from_millis(1);
 
-/// One direction of the link between two hosts. Clones share the bandwidth.
+/// One direction of a simulated network link between two hosts, with limited bandwidth. Clones share the bandwidth.
 #[derive(Clone)]
 pub(super) struct Link {
     bytes_per_second: u64,
@@ -56,7 +58,7 @@ impl Link {
     }
 }
 
-/// A stream whose incoming bytes are rate-limited by a [`Link`], if it has one.
+/// A stream whose incoming bytes are rate-limited by a [`Link`]. Without one, the stream has no bandwidth limit.
 pub(crate) struct ThrottledStream<S> {
     stream: S,
     link: Option<Link>,

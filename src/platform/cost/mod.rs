@@ -1,5 +1,6 @@
-//! Charges virtual time for work that is free in a simulation unless the plan sets a cost: TCP handshakes, bytes on a
-//! link, and rows that a member processes. In the real build this module compiles to nothing.
+//! Simulates the time that work takes: TCP handshakes, sending bytes over a network link, and processing database rows.
+//! In a simulation, this work takes no virtual time unless the test plan sets a cost for it. In the real build this
+//! module compiles to nothing.
 
 #[cfg(simulated)]
 mod link;
@@ -35,7 +36,7 @@ mod simulated {
     use std::time::Duration;
     use tokio::net::TcpStream;
 
-    /// A TCP stream that receives no faster than its link allows.
+    /// A simulated TCP stream that receives no faster than the bandwidth limit between its two hosts allows.
     pub(crate) type Socket = ThrottledStream<TcpStream>;
 
     thread_local! {
@@ -44,8 +45,8 @@ mod simulated {
         static ROW_COSTS: RefCell<Vec<Duration>> = RefCell::default();
     }
 
-    /// Limits the bandwidth from one host to another. The limit applies to connections that the simulation on this
-    /// thread opens afterwards.
+    /// Limits the simulated bandwidth from host `from` to host `to`. The limit applies only to the current thread's
+    /// simulation, and only to connections opened after this call.
     ///
     /// # Panics
     /// Panics if `bytes_per_second` is 0.
@@ -66,7 +67,8 @@ mod simulated {
         }
     }
 
-    /// Sets the CPU time per row for the members with ids 1, 2 and so on. Higher ids wrap around.
+    /// Sets the simulated CPU time that each member needs per database row. `costs[0]` applies to member 1, `costs[1]`
+    /// to member 2, and so on. If there are more members than costs, the list repeats.
     pub fn set_row_costs(costs: Vec<Duration>) {
         ROW_COSTS.set(costs);
     }
@@ -79,7 +81,7 @@ mod simulated {
         ThrottledStream::new(stream, link)
     }
 
-    /// Sleeps for the CPU time that the member needs to process `rows` rows.
+    /// Sleeps for the simulated CPU time that the member needs to process `rows` database rows.
     pub(crate) async fn charge_rows(member_id: u64, rows: usize) {
         let per_row = ROW_COSTS.with_borrow(|costs| {
             let position = member_id.wrapping_sub(1).checked_rem(costs.len() as u64)?;

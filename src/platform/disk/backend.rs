@@ -1,4 +1,4 @@
-//! The single backend type that redb sees, for both real files and simulated disks.
+//! The storage backend that is passed to redb. One type covers both real files and files on a simulated disk.
 
 use redb::{BackendError, StorageBackend};
 use std::io;

@@ -5,8 +5,9 @@ use crate::platform::seeded_rng::SeededRng;
 /// Sector size in bytes. A disk writes a sector atomically.
 const SECTOR: usize = 512;
 
-/// The operations on a file between two syncs, in order. Their data shares one buffer, so a reused batch does not
-/// allocate. A small commit makes seven writes of 25 kB in total.
+/// The writes and length changes made to a simulated file between two syncs, in order. The written data shares one
+/// buffer, so reusing a batch needs no allocation. For scale: a small database commit makes seven writes, 25 kB in
+/// total.
 #[derive(Debug, Default)]
 pub(super) struct WriteBatch {
     operations: Vec<FileOperation>,
@@ -102,7 +103,8 @@ fn sectors(mut offset: usize, mut data: &[u8]) -> Vec<(usize, &[u8])> {
     sectors
 }
 
-/// Writes `data` at `offset`, extending `disk` with zeros if necessary, as a file would be.
+/// Writes `data` at `offset` into the file contents `disk`. If the contents are too short, they are first extended with
+/// zeros, like a real file.
 pub(super) fn write(disk: &mut Vec<u8>, offset: usize, data: &[u8]) {
     let end = offset + data.len();
     if disk.len() < end {

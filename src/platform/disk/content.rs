@@ -6,9 +6,9 @@ use crate::platform::seeded_rng::SeededRng;
 
 #[derive(Debug, Default)]
 pub(super) struct SimFileContent {
-    /// The bytes that reads return.
+    /// The file's contents as reads see them, including writes that are not durable yet.
     pub(super) visible: Vec<u8>,
-    /// The bytes that survive a power cut.
+    /// The file's contents that are certain to survive a power cut.
     pub(super) durable: Vec<u8>,
     /// The operations since the last sync.
     pub(super) unsynced: WriteBatch,

@@ -6,19 +6,21 @@ use std::fs::{DirBuilder, File, OpenOptions, TryLockError};
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// Advice for the operator of a member whose data is lost or damaged, for use in error messages. Restarting the member
-/// with its old identity is unsafe, because it would have lost its votes and the entries that it acknowledged.
+/// Advice on how to replace a member whose data is lost or damaged, for use in error messages. Restarting the member
+/// with its old identity is unsafe, because it has lost its votes and the log entries that it acknowledged.
 pub const REPLACE: &str = "remove the member from its cluster, add it again, and start it with an empty data directory and \
                            --initial-cluster-state existing";
 
-/// Number of leading bytes that are checked to detect a blank file. They include redb's magic number.
+/// Number of leading bytes that must all be zero for a database file to count as blank. They include redb's magic
+/// number.
 const BLANK_CHECK_BYTES: usize = 64;
 
 /// Opens the database file.
 ///
-/// A missing file is created under a temporary name, along with any missing directories, and [`mark_initialised`] renames it later.
-/// A blank file under the final name is therefore damaged, and is rejected instead of being treated as new. Only the
-/// owner can read a created file, because it holds password hashes.
+/// A missing file is created under a temporary name, along with any missing directories. [`mark_initialised`] renames
+/// it once the database is complete. A file under the final name that is empty or starts with zeros is therefore
+/// damaged, and is rejected instead of being treated as new. Only the owner can read a created file, because it holds
+/// password hashes.
 pub(super) fn open(path: &Path) -> io::Result<FileBackend> {
     with_path_context(path, || {
         if path.try_exists()? {
@@ -37,7 +39,7 @@ pub(super) fn open(path: &Path) -> io::Result<FileBackend> {
     })
 }
 
-/// Opens or creates an auxiliary file next to the database file.
+/// Opens or creates a file that accompanies the database file, such as the write-ahead log or the blob file.
 pub(super) fn open_auxiliary(path: &Path) -> io::Result<FileBackend> {
     with_path_context(path, || {
         let is_new = !path.try_exists()?;
@@ -68,7 +70,7 @@ pub(super) fn open_replacement(path: &Path) -> io::Result<FileBackend> {
     })
 }
 
-/// Renames the temporary file to `path`, replacing any existing file.
+/// Renames the temporary database file (`path` with `.new` appended) to `path`, replacing any existing file.
 pub(super) fn replace(path: &Path) -> io::Result<()> {
     with_path_context(path, || {
         std::fs::rename(temporary_path(path), path)?;
@@ -77,7 +79,7 @@ pub(super) fn replace(path: &Path) -> io::Result<()> {
     })
 }
 
-/// Removes the temporary file, if it exists.
+/// Removes the temporary database file (`path` with `.new` appended), if it exists.
 pub(super) fn discard(path: &Path) -> io::Result<()> {
     let temporary = temporary_path(path);
     with_path_context(&temporary, || remove(&temporary))

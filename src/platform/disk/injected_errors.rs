@@ -14,7 +14,8 @@ pub enum DiskOperation {
     Sync,
 }
 
-/// Number of upcoming writes and syncs that fail. `u64::MAX` means that all of them fail.
+/// Numbers of upcoming writes and of upcoming syncs that will fail on a simulated disk. `u64::MAX` means that all of
+/// them fail.
 #[derive(Debug, Default)]
 pub(super) struct InjectedErrors {
     writes: u64,
@@ -27,7 +28,8 @@ impl InjectedErrors {
         *self.remaining_mut(operation) = times.unwrap_or(u64::MAX);
     }
 
-    /// Returns whether the next operation of this kind fails, and counts it if so.
+    /// Returns whether the next operation of this kind must fail. If so, one of the remaining injected failures is used
+    /// up.
     pub(super) fn should_fail(&mut self, operation: DiskOperation) -> bool {
         let left = self.remaining_mut(operation);
         let fails = *left > 0;

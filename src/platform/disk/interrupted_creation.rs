@@ -14,12 +14,13 @@ const NEW_FILE_BYTES_MAX: u64 = 16 << 20;
 /// Number of bytes read at a time.
 const CHUNK_BYTES: u64 = 64 << 10;
 
-/// Empties a non-empty file if its magic number and everything after its header page are zero.
+/// Empties a database file whose creation was interrupted. Such a file is not empty, but has only zeros in place of the
+/// magic number and after the header page.
 ///
 /// redb writes the magic number last, after syncing everything else (redb 4.6, `page_manager.rs`). Such a database has
-/// therefore never committed, and nothing in it was acknowledged. Any other content is left for redb to validate: it
-/// may be a foreign file, or a database that has lost its first sector. Emptying the latter would lose votes and
-/// acknowledged entries.
+/// therefore never committed, and nothing in it was acknowledged. Any other content is left for redb to validate. It
+/// may be a file of another program, or a database that has lost its first sector, and emptying such a database would
+/// lose votes and acknowledged log entries.
 pub(super) fn discard(backend: &impl StorageBackend) -> io::Result<()> {
     let len = backend.len()?;
     let unfinished = len > 0

@@ -40,7 +40,8 @@ use std::fmt;
 use std::io;
 use std::path::PathBuf;
 
-/// File extension of the register. The file stem is the same as the database's.
+/// File extension of the commit register, the small file that holds the store's commit counter. The file stem is the
+/// same as the database's.
 const REGISTER_EXTENSION: &str = "commits";
 
 /// File extension of the write-ahead log (journal).
@@ -86,11 +87,12 @@ impl Disk {
     /// Opens the database file for redb: `Database::builder().create_with_backend(disk.backend()?)`.
     ///
     /// If a power cut interrupted the creation of the database, the file is emptied so that the member can start. redb
-    /// itself would reject such a file forever.
+    /// itself would reject such a file on every start.
     ///
     /// # Errors
-    /// The error names the file. Its kind is `ResourceBusy` if another process has the file open, and `InvalidData` if
-    /// the file is blank although it was once complete ([`Disk::mark_initialised`]).
+    /// Returns an I/O error that names the file. Its kind is `ResourceBusy` if another process has the file open. Its
+    /// kind is `InvalidData` if the file is empty or starts with zeros although it once held a complete database
+    /// ([`Disk::mark_initialised`]).
     pub fn backend(&self) -> io::Result<Backend> {
         match &self.0 {
             DiskMedium::File(path) => Ok(Backend::new(file::open(path)?)),
@@ -103,8 +105,9 @@ impl Disk {
         }
     }
 
-    /// Opens the journal, a file next to the database that is appended to and synced between syncs of the database.
-    /// Open the database first, because its lock excludes other processes.
+    /// Opens the write-ahead log (journal), a file next to the database. Writes are appended to it and synced, so that
+    /// they are durable before the next sync of the database. Open the database first, because its lock excludes other
+    /// processes.
     ///
     /// # Errors
     /// Returns an I/O error that names the file.
@@ -134,8 +137,8 @@ impl Disk {
         }
     }
 
-    /// Opens an empty replacement file into which the database can be defragmented. [`Disk::replace`] makes it the
-    /// database. [`Disk::discard`] removes it, as does the next start.
+    /// Opens an empty replacement file into which the database can be defragmented. [`Disk::replace`] turns that file
+    /// into the database. Otherwise, [`Disk::discard`] or the member's next start removes it.
     ///
     /// # Errors
     /// Returns an I/O error that names the file.
@@ -151,8 +154,8 @@ impl Disk {
     /// after the next [`Disk::barrier`]. Open handles can still read the old file.
     ///
     /// # Errors
-    /// Returns an I/O error that names the file. Which of the two files is the database is then unknown until the next
-    /// start.
+    /// Returns an I/O error that names the file. After an error, it is unknown until the next start whether the old or
+    /// the new file is the database.
     pub fn replace(&self) -> io::Result<()> {
         match &self.0 {
             DiskMedium::File(path) => file::replace(path),
@@ -161,7 +164,7 @@ impl Disk {
         }
     }
 
-    /// Removes the replacement file.
+    /// Removes the file that `open_replacement` created for a defragmentation.
     ///
     /// # Errors
     /// Returns an I/O error that names the file.
@@ -174,8 +177,8 @@ impl Disk {
         }
     }
 
-    /// Returns the [`Register`] next to the database. Open the database first, because its lock excludes other
-    /// processes.
+    /// Returns the [`Register`], the small file next to the database that holds the store's commit counter. Open the
+    /// database first, because its lock excludes other processes.
     pub fn register(&self) -> Register {
         Register(match &self.0 {
             DiskMedium::File(path) => register::RegisterMedium::File(FileRegister::new(
@@ -199,7 +202,8 @@ impl Disk {
         }
     }
 
-    /// Records that the database has been created completely. From then on, a blank database file counts as damaged.
+    /// Records that the database has been created completely. From then on, a database file that is empty or starts
+    /// with zeros counts as damaged instead of new.
     ///
     /// # Errors
     /// Returns an I/O error that names the file.
@@ -211,14 +215,15 @@ impl Disk {
         }
     }
 
-    /// Waits until everything that was synced before the call is durable. Nothing may be acknowledged before this
-    /// resolves.
+    /// Waits until all file syncs issued before this call have made their data durable. No write may be acknowledged
+    /// before this returns.
     ///
-    /// On a real disk it returns immediately, because the sync has already blocked. A simulated sync cannot block,
-    /// because redb calls it from synchronous code, so its latency and the risk of losing it are modelled here.
+    /// On a real disk it returns immediately, because each sync has already blocked until it completed. A simulated
+    /// sync cannot block, because redb calls it from synchronous code. This function therefore simulates the sync's
+    /// latency, during which a power cut can still lose the data.
     ///
     /// # Errors
-    /// Returns an error if the power was cut. The synced data may then be lost.
+    /// Returns an error if the simulated power was cut. The data of those syncs may then be lost.
     pub async fn barrier(&self) -> io::Result<()> {
         match &self.0 {
             DiskMedium::File(_) => Ok(()),

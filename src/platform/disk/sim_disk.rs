@@ -1,9 +1,12 @@
 //! A simulated disk with crash semantics. It outlives the members that use it.
 //!
-//! A write changes the bytes that reads see and is added to the file's *open* batch. A sync *seals* that batch. Some
-//! virtual time later, a barrier makes the sealed batches *durable*, oldest first. A crash keeps a prefix of the sealed
-//! batches, tears the next one (or, if all are kept, each open batch) and loses the rest. A real disk that honours
-//! syncs may do the same before it has completed them.
+//! A write changes the bytes that reads see, and is added to the file's *open* batch. A sync *seals* that batch, but
+//! returns before the batch is durable. `Disk::barrier` waits for the simulated sync latency and then makes the sealed
+//! batches *durable*, oldest first.
+//!
+//! A crash keeps a random prefix of the sealed batches, applies only part of the next one (a torn write), and loses the
+//! rest. If it keeps all sealed batches, it tears each open batch instead. A correct real disk may behave in the same
+//! way while its syncs are still in progress.
 //!
 //! Other faults are in `sim_faults.rs`. Syncs that falsely report success and lost directory entries are not modelled.
 
@@ -22,10 +25,11 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-/// Default latency of a barrier, modelled on a lightly loaded SSD.
+/// Default range of the time that a sync takes to become durable, modelled on a lightly loaded SSD.
 const LATENCY: Range<Duration> = Duration::from_micros(500)..Duration::from_micros(4_500);
 
-/// Maximum number of empty batches kept for reuse. A member that awaits every barrier needs only one.
+/// Maximum number of empty write batches kept for reuse. A member that waits for each sync to complete before the next
+/// needs only one.
 const SPARE_BATCHES_MAX: usize = 2;
 
 /// A simulated disk with crash semantics. Clones refer to the same disk.
@@ -43,23 +47,23 @@ pub struct DiskCounters {
     pub bytes: u64,
 }
 
-/// Identifier of a simulated file, like an inode number. Open handles keep their file when its name moves to another
-/// one.
+/// Identifier of a simulated file, like an inode number. An open handle keeps referring to the same file, even if a
+/// rename gives its name to another file.
 pub(super) type FileNumber = usize;
 
-/// The initial database file.
+/// File number of the initial database file, before any defragmentation replaces it.
 const FIRST_STORE: FileNumber = 0;
 
-/// The write-ahead log (journal) file.
+/// File number of the write-ahead log (journal).
 pub(super) const JOURNAL: FileNumber = 1;
 
-/// The blob file, which holds large values.
+/// File number of the blob file, which holds large values.
 pub(super) const BLOBS: FileNumber = 2;
 
-/// A sync or rename that is not durable yet.
+/// A file sync or rename that has been issued but is not durable yet.
 #[derive(Debug)]
 enum SealedChange {
-    /// The synced writes to a file.
+    /// The writes to a file that one sync covers.
     Writes(FileNumber, WriteBatch),
     /// A rename that makes this file the database.
     RenameToStore(FileNumber),
@@ -73,19 +77,19 @@ pub(super) struct SimDiskState {
     store: FileNumber,
     /// The file that would be the database after a power cut.
     durable_store: FileNumber,
-    /// Changes that are synced but not durable yet, oldest first.
+    /// File syncs and renames that have been issued but are not durable yet, oldest first.
     sealed: VecDeque<SealedChange>,
     /// Sequence number of the first change in `sealed`, counted since the disk was created.
     first_sealed: u64,
     spare: Vec<WriteBatch>,
-    /// Incremented at every power cut. Handles from an earlier epoch fail.
+    /// Number of power cuts so far (the epoch). A file handle fails if it was opened before the latest power cut.
     epoch: u64,
-    /// Epoch in which the database was last opened.
+    /// Power cut count (`epoch`) at the time the database was last opened, or `None` if it was never opened.
     opened_epoch: Option<u64>,
     /// Number of operations left until the power is cut.
     cut_countdown: Option<u64>,
     latency: Range<Duration>,
-    /// Value of `latency` without a fault.
+    /// Normal range of the sync latency, to which `latency` returns when a slow-disk fault ends.
     base_latency: Range<Duration>,
     latency_rng: SeededRng,
     crash_rng: SeededRng,
@@ -93,12 +97,12 @@ pub(super) struct SimDiskState {
     register: SimRegister,
     /// Maximum number of blocks that all files together may use.
     blocks_max: Option<usize>,
-    /// Whether the last write has been followed by a sync.
+    /// Whether a sync has been issued since the last write. That sync need not have become durable yet.
     synced: bool,
     pub(super) injected_errors: InjectedErrors,
     pub(super) stalled: bool,
     pub(super) is_corrupted: bool,
-    /// Whether corruption has been injected or announced with `expect_rot`.
+    /// Whether bit rot has been injected, or announced in advance with `expect_rot`.
     pub(super) expects_corruption: bool,
     /// Whether an injected fault has failed an operation since the disk was last opened.
     pub(super) failed: bool,
@@ -139,25 +143,27 @@ impl SimDisk {
         })))
     }
 
-    /// Sets the latency range of later barriers, in virtual time. If the range is empty, its start is used.
+    /// Sets how long later syncs take to become durable, as a range of virtual time from which each latency is picked
+    /// at random. If the range is empty, its start is used.
     pub fn set_latency(&self, latency: Range<Duration>) {
         self.state().latency = latency;
     }
 
-    /// Restores the base latency, undoing [`SimDisk::set_latency`].
+    /// Restores the disk's normal sync latency, undoing [`SimDisk::set_latency`].
     pub fn reset_latency(&self) {
         let mut state = self.state();
         state.latency = state.base_latency.clone();
     }
 
-    /// Sets the latency of barriers, and makes it the value that [`SimDisk::reset_latency`] restores.
+    /// Sets how long syncs take to become durable, and makes this the normal latency that [`SimDisk::reset_latency`]
+    /// restores.
     pub fn set_base_latency(&self, latency: Range<Duration>) {
         self.state().base_latency = latency;
         self.reset_latency();
     }
 
-    /// Cuts the power after this many further operations (reads, writes, syncs and so on), to crash in the middle of a
-    /// commit. `None` cancels the countdown.
+    /// Schedules a power cut after `operations` further disk operations (reads, writes, syncs and so on), to crash in
+    /// the middle of a commit. `None` cancels the countdown.
     pub fn set_fuse(&self, operations: Option<u64>) {
         self.state().cut_countdown = operations;
     }
@@ -217,7 +223,7 @@ impl SimDisk {
         state.blocks_max = None;
     }
 
-    /// See [`super::Disk::barrier`].
+    /// Waits until all syncs issued so far are durable. See [`super::Disk::barrier`].
     pub(super) async fn barrier(&self) -> io::Result<()> {
         let (epoch, sealed_until, latency, register) = {
             let mut state = self.state();
@@ -275,7 +281,8 @@ impl SimDisk {
             .fold(0, hash)
     }
 
-    /// Starts a boot of the member. Returns the current epoch and the database file.
+    /// Records that the member is starting and opening its database. Returns the current power cut count (epoch), for
+    /// use in file handles, and the number of the database file.
     pub(super) fn boot(&self) -> (u64, FileNumber) {
         let mut state = self.state();
         state.opened_epoch = Some(state.epoch);
@@ -284,7 +291,8 @@ impl SimDisk {
         (state.epoch, state.store)
     }
 
-    /// Creates an empty, unnamed file for the current boot.
+    /// Creates an empty file without a name, and returns its number. The file is lost at the next restart unless it is
+    /// renamed to be the database.
     pub(super) fn create(&self) -> FileNumber {
         let mut state = self.state();
         state.files.push(SimFileContent::default());
@@ -300,7 +308,8 @@ impl SimDisk {
         Ok(())
     }
 
-    /// Closes the last handle of `file`, and frees the file if it has no name.
+    /// Handles the closing of the last handle to `file`. Frees the file's contents unless it is the database, the
+    /// journal or the blob file.
     pub(super) fn close(&self, file: FileNumber, epoch: u64) {
         let mut state = self.state();
         if state.epoch == epoch {
@@ -333,7 +342,7 @@ impl SimDisk {
         Ok(())
     }
 
-    /// Returns the epoch in which the database was last opened.
+    /// Returns the power cut count (epoch) at the time the database was last opened.
     pub(super) fn opened_epoch(&self) -> u64 {
         let state = self.state();
         state.opened_epoch.unwrap_or(state.epoch)
@@ -415,8 +424,8 @@ impl SimDisk {
         Ok(())
     }
 
-    /// Starts an operation for a handle of `epoch` and advances the power cut countdown. Fails if the power has been
-    /// cut.
+    /// Starts a disk operation and advances the countdown to a scheduled power cut. `epoch` is the power cut count at
+    /// which the file handle was opened. Fails if the power has been cut since then.
     fn begin_operation(&self, epoch: u64) -> io::Result<MutexGuard<'_, SimDiskState>> {
         let mut state = self.lock_for_epoch(epoch)?;
         match &mut state.cut_countdown {
@@ -442,7 +451,8 @@ impl SimDiskState {
         self.changed.notify_waiters();
     }
 
-    /// Frees the unnamed file `which`, or all unnamed files if it is `None`.
+    /// Frees the contents of file `which`, or of all files if it is `None`. The database, the journal and the blob file
+    /// are never freed.
     fn free_unnamed_files(&mut self, which: Option<FileNumber>) {
         let named = [self.store, self.durable_store, JOURNAL, BLOBS];
         for (number, file) in self.files.iter_mut().enumerate() {
@@ -456,12 +466,12 @@ impl SimDiskState {
         self.epoch
     }
 
-    /// Returns whether the power has been cut since the database was last opened, or it was never opened.
+    /// Returns true if the power has been cut since the database was last opened, or if the database was never opened.
     pub(super) fn is_cut(&self) -> bool {
         self.opened_epoch != Some(self.epoch)
     }
 
-    /// Returns whether there is a write that no sync has followed.
+    /// Returns whether there has been a write since the last sync, which means that a commit is in progress.
     pub(super) fn is_in_commit(&self) -> bool {
         !self.synced
     }
@@ -509,8 +519,8 @@ impl SimDiskState {
         result
     }
 
-    /// Handles a failed sync. Some sectors of the open batch are treated as synced, and the others never become
-    /// durable.
+    /// Simulates the effect of a failed sync on `file`. A random subset of the sectors written since the last sync will
+    /// still become durable, and the others never will.
     fn tear(&mut self, file: FileNumber) {
         let open = &mut self.files[file].unsynced;
         let torn = open.torn(&mut self.fault_rng);
@@ -520,7 +530,8 @@ impl SimDiskState {
         }
     }
 
-    /// Makes the sealed changes with a sequence number below `until` durable. Another barrier may already have done so.
+    /// Makes the pending syncs and renames with a sequence number below `until` durable. Another task that waits for
+    /// the same syncs may already have done so.
     fn make_durable(&mut self, until: u64) {
         while self.first_sealed < until {
             let sealed = self.sealed.pop_front().expect(
@@ -542,8 +553,9 @@ impl SimDiskState {
         }
     }
 
-    /// Applies a crash to the register. A write to the register is lost only if its own sync is still in progress. It
-    /// is never lost if corruption is injected too, because the commit counter cannot detect both faults together.
+    /// Simulates a crash for the commit register, the file that holds the commit counter. A write to it can be lost
+    /// only if its own sync is still in progress. If bit rot is injected too, no write is lost, because the commit
+    /// counter cannot detect both faults together.
     fn crash_register(&mut self) {
         if self.expects_corruption {
             self.register.finish_all_syncs();

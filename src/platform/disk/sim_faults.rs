@@ -8,8 +8,9 @@ impl SimDisk {
     /// Makes the next `times` operations of this kind fail with `EIO`. `None` fails all of them, and `Some(0)` ends the
     /// fault.
     ///
-    /// After a failed sync, only some sectors of its writes become durable, and no later sync retries the others. Linux
-    /// likewise marks pages as clean once it has reported that it could not write them.
+    /// After a failed sync, only some of the sectors that it covered become durable, and no later sync retries the
+    /// others. Linux behaves in the same way: it marks pages as clean once it has reported that it could not write
+    /// them.
     pub fn set_failing(&self, operation: DiskOperation, times: Option<u64>) {
         self.state().injected_errors.set(operation, times);
     }
@@ -21,16 +22,17 @@ impl SimDisk {
         self.state().set_free_blocks(blocks);
     }
 
-    /// Stalls or resumes the disk. While it is stalled, no barrier completes. Reads and writes continue, as they would
-    /// in the page cache.
+    /// Stalls or resumes the disk. While it is stalled, no sync becomes durable, so `Disk::barrier` keeps waiting.
+    /// Reads and writes continue, as they would in the page cache.
     pub fn set_stalled(&self, stalled: bool) {
         let mut state = self.state();
         state.stalled = stalled;
         state.changed.notify_waiters();
     }
 
-    /// Announces corruption. Call this before a power cut that [`SimDisk::rot`] will follow. From then on, a power cut
-    /// never loses a write to the commit counter, because a member cannot detect both faults together.
+    /// Tells the disk that bit rot will be injected. Call this before a power cut if [`SimDisk::rot`] will be called
+    /// after it. From then on, a power cut never loses a write to the commit counter, because a member cannot detect
+    /// bit rot combined with such a loss.
     pub fn expect_rot(&self) {
         self.state().expects_corruption = true;
     }
@@ -65,12 +67,12 @@ impl SimDisk {
         self.reset_latency();
     }
 
-    /// Returns whether the power has been cut since the disk was last opened.
+    /// Returns whether the power has been cut since the member last opened its database on this disk.
     pub fn has_no_power(&self) -> bool {
         self.state().is_cut()
     }
 
-    /// Returns whether there is a write that no sync has followed yet, so that a power cut would interrupt a commit.
+    /// Returns whether there has been a write since the last sync, so that a power cut now would interrupt a commit.
     pub fn has_unsynced(&self) -> bool {
         self.state().is_in_commit()
     }

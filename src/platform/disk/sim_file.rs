@@ -1,4 +1,4 @@
-//! A handle to a file on a simulated disk, valid for one boot.
+//! A handle to a file on a simulated disk, valid until the next power cut.
 
 use super::SimDisk;
 use super::sim_disk::{BLOBS, FileNumber, JOURNAL};
@@ -14,7 +14,7 @@ pub(super) struct SimFile {
 }
 
 impl SimFile {
-    /// Starts a new boot and opens the database file.
+    /// Opens the database file, which marks a new start of the member on this disk.
     pub(super) fn store(disk: &SimDisk) -> SimFile {
         let (epoch, file) = disk.boot();
         SimFile {
@@ -24,17 +24,20 @@ impl SimFile {
         }
     }
 
-    /// Opens the write-ahead log (journal) for the boot that last opened the database.
+    /// Opens the write-ahead log (journal). The handle fails if the power has been cut since the database was last
+    /// opened.
     pub(super) fn journal(disk: &SimDisk) -> SimFile {
         SimFile::open_in_current_boot(disk, JOURNAL)
     }
 
-    /// Opens the blob file for the boot that last opened the database.
+    /// Opens the blob file, which holds large values. The handle fails if the power has been cut since the database was
+    /// last opened.
     pub(super) fn blobs(disk: &SimDisk) -> SimFile {
         SimFile::open_in_current_boot(disk, BLOBS)
     }
 
-    /// Creates and opens an unnamed file for the boot that last opened the database.
+    /// Creates and opens a temporary file without a name. The handle fails if the power has been cut since the database
+    /// was last opened.
     pub(super) fn unnamed(disk: &SimDisk) -> SimFile {
         SimFile::open_in_current_boot(disk, disk.create())
     }

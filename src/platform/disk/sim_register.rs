@@ -1,10 +1,11 @@
-//! The register of a simulated disk, with crash semantics.
+//! The commit register (the small file that holds the commit counter) of a simulated disk, with crash semantics.
 
 use super::slot::Slot;
 use crate::platform::seeded_rng::SeededRng;
 use tokio::time::Instant;
 
-/// The two durable slots of a simulated register, and the writes that are not durable yet.
+/// Simulated file that holds the commit counter. It has two durable copies of the value (slots), which are written
+/// alternately, and tracks the writes that are not durable yet.
 #[derive(Debug)]
 pub(super) struct SimRegister {
     durable: Option<[Slot; 2]>,
@@ -31,7 +32,8 @@ impl SimRegister {
         self.rng.next()
     }
 
-    /// Returns the slots as the next boot sees them. As with a real file, this includes a write that was not synced.
+    /// Returns both stored copies (slots) of the commit counter as a restarted member reads them. As with a real file,
+    /// they include a write that was not synced.
     pub(super) fn read(&mut self) -> Option<[Slot; 2]> {
         self.queued = None;
         self.finish_sync();
@@ -43,8 +45,8 @@ impl SimRegister {
         (self.next, self.pending, self.queued) = (0, None, None);
     }
 
-    /// Writes `content`, with a sync that completes at `synced`. If a sync is already in progress, queues `content`
-    /// instead.
+    /// Writes `content` and starts a sync that completes at the time `sync_completes_at`. If a sync is already in
+    /// progress, queues `content` instead.
     pub(super) fn set(&mut self, content: Slot, synced: Instant) {
         if self.pending.is_some() {
             self.queued = Some(content);

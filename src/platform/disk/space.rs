@@ -25,7 +25,7 @@ impl AllocatedBlocks {
         self.count
     }
 
-    /// Allocates all blocks that the byte range touches, or none of them.
+    /// Allocates all blocks that the byte range `bytes` touches. If they do not all fit, none is allocated.
     ///
     /// # Errors
     /// Returns `StorageFull` if more than `free` new blocks are needed.

@@ -1,4 +1,4 @@
-//! Lets the owner of a client connection abort it from outside.
+//! Lets the code that owns a client connection abort it from outside the connection's task.
 
 use std::io::{Error, ErrorKind, IoSlice, Result};
 use std::pin::Pin;
@@ -8,15 +8,15 @@ use tokio::sync::oneshot;
 
 /// A stream that fails once its [`AbortHandle`] has been triggered.
 ///
-/// The abort happens at the byte level, because hyper runs the connection in a separate task that outlives all other
-/// handles. Calls in flight then fail as they do on any broken connection.
+/// The abort makes reads and writes of the byte stream fail, because hyper runs the connection in a separate task that
+/// keeps running when its handles are dropped. Calls in flight then fail as they do on any broken connection.
 pub(super) struct AbortableStream<S> {
     stream: S,
     abort_signal: Option<oneshot::Receiver<()>>,
     aborted: bool,
 }
 
-/// Handle that aborts one [`AbortableStream`] stream. Dropping the handle does not affect the stream.
+/// Handle that aborts one [`AbortableStream`]. Dropping the handle does not affect the stream.
 pub(super) struct AbortHandle(oneshot::Sender<()>);
 
 impl AbortHandle {
@@ -37,8 +37,8 @@ impl<S> AbortableStream<S> {
         (abortable, AbortHandle(sender))
     }
 
-    /// Returns an error if the stream was aborted. Called before every read and write, because h2 may be waiting for
-    /// only one of them.
+    /// Returns an error if the stream was aborted. Called before every read and every write, because h2 may be waiting
+    /// only to read or only to write.
     fn check(&mut self, cx: &mut Context<'_>) -> Result<()> {
         if let Some(signal) = &mut self.abort_signal
             && let Poll::Ready(received) = Pin::new(signal).poll(cx)

@@ -23,9 +23,9 @@ const ATTEMPTS_MAX: usize = 3;
 
 /// A reconnecting HTTP/2 client for one server. Clones share the connection. Use it as `KvClient::new(channel)`.
 ///
-/// The channel enforces a request's `grpc-timeout` until the response headers arrive; [`super::with_deadline`] covers
-/// the whole call. Every error is a [`Status`], and [`super::is_unsent`] tells whether the request may have been
-/// executed.
+/// The channel enforces a request's `grpc-timeout` only until the response headers arrive. Use [`super::with_deadline`]
+/// to limit the whole call. Every error is a [`Status`]. For an error, [`super::is_unsent`] returns true if the request
+/// was definitely not executed.
 #[derive(Clone)]
 pub struct Channel(Arc<ChannelInner>);
 
@@ -33,7 +33,8 @@ struct ChannelInner {
     /// Alternative addresses of the server. Never empty.
     addresses: Vec<String>,
     options: ChannelOptions,
-    /// Whether any received byte counts as a ping acknowledgement.
+    /// Whether keepalive treats any received byte as proof that the connection is alive, even if a ping acknowledgement
+    /// is late.
     counts_progress: bool,
     tls: Option<ClientTls>,
     /// Held while connecting, so that concurrent calls share one connection attempt.
@@ -93,8 +94,8 @@ impl Channel {
         Channel::with_progress(addresses, options, false, tls)
     }
 
-    /// Creates a channel like [`Channel::to_any`]. With `counts_progress`, keepalive closes a connection only if no
-    /// byte at all arrives in time.
+    /// Creates a channel like [`Channel::to_any`], with a choice of keepalive rule. If `counts_progress` is set, any
+    /// received byte keeps the connection alive, even if a ping acknowledgement is late.
     pub(crate) fn with_progress(
         addresses: Vec<String>,
         options: ChannelOptions,
@@ -163,7 +164,8 @@ impl ChannelInner {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns the open connection or dials a new one, together with its number for [`ChannelInner::discard`].
+    /// Returns the open connection, or opens a new one. Also returns the connection's sequence number, which identifies
+    /// it to [`ChannelInner::discard`].
     async fn get_or_connect(&self) -> Result<(u64, SendRequest<Body>), Status> {
         let dials = {
             let state = self.state();
@@ -212,7 +214,8 @@ impl ChannelInner {
         Ok(select_ok(dials).await?.0)
     }
 
-    /// Stops using connection number `dial`, which accepts no more requests. Calls in flight on it continue.
+    /// Stops sending new requests on the connection with sequence number `dial`, because it accepts no more. Calls in
+    /// flight on it continue.
     fn discard(&self, dial: u64) {
         let mut state = self.state();
         if state.dials == dial {

@@ -3,8 +3,9 @@
 use std::time::Duration;
 use tonic::Status;
 
-/// Extra time that [`with_deadline`] waits beyond its deadline, so that the channel, which knows whether the request
-/// was sent, times out first. The header value is truncated to eight digits, so the two deadlines never match exactly.
+/// Extra time that [`with_deadline`] waits beyond its deadline, so that the channel's own timeout fires first. Only the
+/// channel knows whether the request was sent. The margin is needed because the channel reads its deadline from the
+/// `grpc-timeout` header, which is truncated to eight digits, so the two deadlines never match exactly.
 const SLACK: Duration = Duration::from_millis(20);
 
 /// Status message for a call whose deadline expired on the server.
@@ -33,8 +34,8 @@ pub fn grpc_timeout(headers: &http::HeaderMap) -> Option<Duration> {
 
 /// Server-side axum middleware that drops the handler when the call's `grpc-timeout` expires.
 ///
-/// Work that the handler has already started elsewhere continues. A streaming response is covered only until its
-/// headers are sent. After that, the client ends it with a stream reset.
+/// Work that the handler has already started elsewhere continues. For a streaming response, the timeout applies only
+/// until the response headers are sent. After that, the client enforces it by resetting the stream.
 pub async fn deadline(
     request: axum::extract::Request,
     next: axum::middleware::Next,
@@ -48,8 +49,8 @@ pub async fn deadline(
     }
 }
 
-/// Makes a client call with the timeout `limit`, which covers the response body and trailers and is also sent to the
-/// server.
+/// Makes a client call with the timeout `limit`. The timeout covers the whole call, including the response body and
+/// trailers, and is also sent to the server.
 ///
 /// # Errors
 /// Returns the call's own error, or `DeadlineExceeded`. After a timeout the request may still be executed, unless

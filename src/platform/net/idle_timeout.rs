@@ -1,5 +1,6 @@
-//! Keepalive that counts any received data as progress. On a slow link, a ping or its acknowledgement queues behind all
-//! earlier data, so a late acknowledgement does not mean that the connection is broken. Only silence does.
+//! Keepalive that treats any received data as a sign of life. On a slow network link, a ping or its acknowledgement
+//! queues behind all earlier data. A late acknowledgement therefore does not mean that the connection is broken; only
+//! complete silence does.
 
 use super::Keepalive;
 use crate::platform::Sleep;
@@ -10,8 +11,9 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::Instant;
 
-/// Factor by which a ping acknowledgement may exceed its timeout while other bytes arrive. A limit is still needed:
-/// when h2 cannot write an acknowledgement of its own, it stops reading and thus stops polling the idle timeout.
+/// Factor by which the HTTP/2 ping timeout is lengthened when the idle timeout detects broken connections instead. The
+/// ping timeout is still needed as a fallback: when h2 cannot write a ping acknowledgement of its own, it stops
+/// reading, and the idle timeout is checked only during reads.
 const PING_TIMEOUT_FACTOR: u32 = 100;
 
 /// A stream whose reads fail once no byte has arrived for a given time.
@@ -23,13 +25,13 @@ pub(super) struct IdleTimeout<S> {
 struct IdleDeadline {
     limit: Duration,
     last_read: Instant,
-    /// Timer for the idle limit. It is reset only when it fires, which is cheaper than resetting it at every read.
+    /// Timer for the idle timeout. It is reset only when it fires, which is cheaper than resetting it at every read.
     timer: Sleep,
 }
 
 impl<S> IdleTimeout<S> {
-    /// Wraps `stream`, and enforces `keepalive` as an idle timeout if `counts_progress` is set. Also returns the ping
-    /// settings for HTTP/2.
+    /// Wraps `stream`. If `counts_progress` is set, reads fail once no byte has arrived for the interval plus the
+    /// timeout of `keepalive`. Also returns the ping settings that HTTP/2 should use on this stream.
     pub(super) fn new(
         stream: S,
         keepalive: Option<Keepalive>,

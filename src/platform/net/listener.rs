@@ -14,8 +14,8 @@ pub struct Listener {
 /// Binds a listener to `address`. Port 0 selects a free port.
 ///
 /// # Errors
-/// Returns an error of the operating system's kind whose text names the address: `listen on 127.0.0.1:2379: address in
-/// use`.
+/// Returns an I/O error with the same `ErrorKind` as the operating system's error. Its message names the address, for
+/// example `listen on 127.0.0.1:2379: address in use`.
 pub async fn bind(address: SocketAddr) -> io::Result<Listener> {
     let failed = |error: io::Error| {
         let reason = match error.kind() {

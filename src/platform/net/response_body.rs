@@ -6,8 +6,8 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 use tonic::Status;
 
-/// The response body of a [`super::Channel`]. If the connection breaks while the body is read, the error is
-/// `Unavailable`, the same as before the response. tonic itself would report `Unknown`.
+/// The response body of a [`super::Channel`]. If the connection breaks while the body is being read, the error is
+/// `Unavailable`, as it is for a break before the response arrives. tonic itself would report `Unknown`.
 #[derive(Debug)]
 pub struct ResponseBody(Incoming);
 

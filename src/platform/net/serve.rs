@@ -23,12 +23,14 @@ use tokio::sync::{mpsc, watch};
 
 /// Default limit on concurrent calls per connection.
 ///
-/// hyper's default of 200 is too low for watchers that share a connection, but each open call costs memory before the
-/// client has authenticated. A client may also cancel this many calls at once. By default, h2 treats more than 20 as an
-/// attack and closes the connection with all its other calls.
+/// hyper's default of 200 is too low for watchers that share a connection. The limit cannot be arbitrarily high,
+/// because each open call costs memory before the client has authenticated.
+///
+/// This is also the number of calls that a client may cancel at once. By default, h2 treats more than 20 cancellations
+/// as an attack and closes the connection with all its other calls.
 pub const MAX_CONCURRENT_STREAMS: u32 = 1_000;
 
-/// Time that open calls get to finish after a stop, before their connections are closed.
+/// Time that open calls get to finish when the server shuts down, before their connections are closed.
 pub const SHUTDOWN_GRACE: Duration = Duration::from_secs(5);
 
 /// Default of [`ServeOptions::handshake_timeout`].
@@ -53,9 +55,11 @@ pub struct ServeOptions {
     pub calls_max: u32,
     /// Keepalive pings to clients. With `None`, the server never notices a client that disappears silently.
     pub keepalive: Option<Keepalive>,
-    /// Whether any received byte counts as a ping acknowledgement. On a slow link, the real one may queue behind data.
+    /// Whether keepalive treats any received byte as proof that the connection is alive. On a slow network link, a ping
+    /// acknowledgement may arrive late because it queues behind data.
     pub counts_progress: bool,
-    /// Time limit for the TLS handshake, and again for the first bytes after it. Default 5 s.
+    /// Time limit for the TLS handshake. The same limit applies separately to the wait for the client's first HTTP
+    /// bytes. Default 5 s.
     pub handshake_timeout: Duration,
     /// HTTP/2 flow-control window per call, in bytes. Default 1 MiB. The connection window is four times as large.
     pub window_bytes: u32,
@@ -83,9 +87,9 @@ impl Default for ServeOptions {
     }
 }
 
-/// Serves `app` on every connection of `listener` until `stop` becomes `true`. It then stops accepting, gives open
-/// calls [`SHUTDOWN_GRACE`] to finish, closes the remaining connections and returns. If the sender of `stop` is
-/// dropped, it serves forever.
+/// Serves `app` on every connection of `listener` until `stop` becomes `true`. The server then stops accepting
+/// connections, gives open calls [`SHUTDOWN_GRACE`] to finish, closes the remaining connections and returns. If the
+/// sender of `stop` is dropped, the server runs forever.
 ///
 /// Dropping the future closes all connections immediately.
 pub async fn serve(
@@ -99,8 +103,8 @@ pub async fn serve(
     connections.shut_down().await;
 }
 
-/// Serves like [`serve`], but returns the listener so that another server can take it over. Clients that connect in
-/// between wait for that server.
+/// Serves like [`serve`], but returns the listener after the shutdown, so that another server can take it over. Clients
+/// that connect in between wait in the accept queue for that server.
 pub async fn serve_for_now(
     listener: Listener,
     app: axum::Router,
@@ -248,8 +252,9 @@ enum ConnectionError {
 /// Default of [`ServeOptions::window_bytes`].
 const WINDOW_BYTES: u32 = 1 << 20;
 
-/// Size of the connection's flow-control window, as a multiple of the window per call. h2 also derives from it how many
-/// small messages may be queued: about 8,000 by default, so that a client can renew thousands of leases at once.
+/// Size of the connection's HTTP/2 flow-control window, as a multiple of the window per call. The connection's window
+/// also determines how many small messages h2 lets a client queue. By default that is about 8,000, so that a client can
+/// renew thousands of leases at once.
 const WINDOWS_PER_CONNECTION: u32 = 4;
 
 async fn serve_connection(
@@ -312,8 +317,9 @@ fn http2_builder(
     builder
 }
 
-/// Drives a connection until it ends. Once `drain` is `true`, the connection accepts no new requests. Once the setter
-/// of `drain` is dropped, the connection is closed.
+/// Drives a connection until it ends. Once `drain` is `true`, the connection shuts down gracefully: open calls
+/// continue, but no new requests are accepted. Once the writing half of `drain` is dropped, the connection is closed
+/// immediately.
 async fn until_drained<C: Future<Output = hyper::Result<()>>>(
     mut connection: Pin<&mut C>,
     shut_down: impl FnOnce(Pin<&mut C>),

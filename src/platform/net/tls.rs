@@ -1,5 +1,6 @@
-//! TLS for clients and servers, based on ring, which is deterministic under simulation. As in etcd, the files are read
-//! again for every handshake, so that a renewed certificate needs no restart.
+//! TLS for clients and servers. It uses the `ring` crate for cryptography, because `ring` is deterministic under
+//! simulation. As in etcd, the certificate files are read again for every handshake, so that a renewed certificate
+//! needs no restart.
 
 use super::TlsRules;
 use rustls::client::WebPkiServerVerifier;
@@ -46,11 +47,12 @@ fn file_error(path: &Path, cause: impl Display) -> TlsError {
 /// Paths of the PEM files, and the protocol settings, for one side of a TLS connection.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TlsFiles {
-    /// The certificate, followed by any intermediate certificates.
+    /// Path of the certificate file, which may also hold intermediate certificates after the certificate itself.
     pub certificate: PathBuf,
-    /// The private key of the certificate.
+    /// Path of the certificate's private key.
     pub key: PathBuf,
-    /// The CA certificates that verify the other side. A server without them does not request a client certificate.
+    /// Path of the CA certificates that verify the other side. A server without them does not request a client
+    /// certificate.
     pub authority: Option<PathBuf>,
     /// The allowed TLS versions and cipher suites.
     pub rules: TlsRules,
@@ -91,7 +93,8 @@ impl RevocationLists {
 }
 
 impl TlsFiles {
-    /// Reads the certificate, key and CA files, and the CRLs in the file `revoked`.
+    /// Reads the certificate, key and CA files. If `revoked` is set, also reads the certificate revocation lists (CRLs)
+    /// from that path.
     fn read_with_crls(&self, revoked: Option<&Path>) -> Result<TlsMaterial, TlsError> {
         let revoked = revoked
             .map(RevocationLists::read)
@@ -187,8 +190,8 @@ impl TlsMaterial {
     }
 }
 
-/// Converts an error from building a verifier. The message names the CRL file `revoked` for an invalid CRL, and the
-/// certificate file otherwise.
+/// Converts an error from building a certificate verifier into a `TlsError`. The message names the path `revoked` if a
+/// certificate revocation list is invalid, and the certificate file `error_path` otherwise.
 fn verifier_error(cause: VerifierBuilderError, revoked: &Path, error_path: &Path) -> TlsError {
     match &cause {
         VerifierBuilderError::InvalidCrl(_) => file_error(

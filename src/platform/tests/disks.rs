@@ -14,8 +14,8 @@ fn byte(backend: &Backend, block: u64) -> u8 {
     out[0]
 }
 
-/// Returns the offset of a test block. Block 0 follows a header, because a disk that starts with zeros counts as an
-/// interrupted creation.
+/// Returns the byte offset of test block number `block`. Block 0 comes after a non-zero header, because a database file
+/// that starts with zeros would be emptied on open as incompletely created.
 fn offset(block: u64) -> u64 {
     (block + 1) * BLOCK as u64
 }

@@ -7,7 +7,8 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::Instant;
 
-/// Connects, sends the chunks in `chunks` one second apart, and returns the time until the server closed the connection.
+/// Connects to the test server and sends `chunks` one second apart. Returns the time from connecting until the server
+/// has closed the connection.
 async fn closed_after(chunks: &[&[u8]]) -> Duration {
     let start = Instant::now();
     let mut stream = TcpStream::connect(ADDRESS).await.unwrap();

@@ -34,7 +34,8 @@ where
     super::simulate(seed, config, Some(("client", "10.0.0.9")), test)
 }
 
-/// A simulated server that a test can kill, restart and partition, with the counters of its probe service.
+/// A simulated server that a test can kill, restart and partition. It runs the test gRPC service and exposes that
+/// service's handler counts.
 pub(super) struct TestServer {
     pub(super) probe: Probe,
     pub(super) node: NodeHandle,

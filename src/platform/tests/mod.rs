@@ -1,5 +1,5 @@
-//! Tests of the transport and the disk. The simulation build tests the simulated ones, and the real build the real
-//! ones.
+//! Tests of the network transport and the disk. The simulation build tests the simulated implementations, and the real
+//! build tests the real ones.
 
 mod probe;
 

@@ -53,7 +53,8 @@ impl Probe {
     }
 }
 
-/// Guard that counts a handler as finished or abandoned when it is dropped.
+/// Guard held by a running RPC handler. When dropped, it counts the handler as finished, or as abandoned if the handler
+/// was cancelled.
 struct HandlerGuard {
     counts: Arc<HandlerCounts>,
     finished: bool,
@@ -135,7 +136,7 @@ impl pb::probe_server::Probe for Probe {
     }
 }
 
-/// Builds a request with the given `number`, which the server delays by `delay_ms`.
+/// Builds a test request with the given `number`. The server waits `delay_ms` milliseconds before it responds.
 pub(super) fn item(number: u64, delay_ms: u64) -> Item {
     Item {
         number,

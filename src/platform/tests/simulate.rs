@@ -9,14 +9,15 @@ use std::time::Duration;
 /// Virtual time after which a test counts as hung.
 const TIME_LIMIT: Duration = Duration::from_secs(3_600);
 
-/// A type-erased test future. Without the erasure, the runtime, its tasks and threads would be compiled once per test.
+/// A type-erased test future. Without the type erasure, the generic code of the simulated runtime would be compiled
+/// again for each test.
 type TestFuture = Pin<Box<dyn Future<Output = ()> + Send>>;
 
-/// Runs `test` in a new simulation and returns its result. It uses a fresh thread, because an earlier seed would leave
-/// state on the current one.
+/// Runs `test` in a new simulation and returns its result. Each simulation runs on a fresh thread, because an earlier
+/// simulation leaves thread-local state behind.
 ///
-/// If `machine` gives a name and an IP address, the test runs on such a node. Otherwise it runs on the main node, which
-/// has no address.
+/// If `machine` is given, the test runs on a simulated node with that name and IP address. Otherwise it runs on the
+/// simulator's main node, which has no address.
 pub(crate) fn simulate<T, Fut>(
     seed: u64,
     config: Config,

@@ -16,7 +16,7 @@ const COMMITS_MAX: u64 = 40;
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum AckPolicy {
     AfterTheBarrier,
-    /// A deliberate bug that the test must detect.
+    /// Acknowledges rows before their sync is durable. This is a deliberate bug that the test must detect.
     BeforeTheBarrier,
 }
 
@@ -44,7 +44,8 @@ impl ExpectedRows {
         self.acknowledged.extend(self.in_flight.drain(..));
     }
 
-    /// Checks the recovered `rows` against the expected ones, then adopts them as the new baseline.
+    /// Checks the `rows` recovered after a crash against the expected ones. From then on, all recovered rows count as
+    /// acknowledged.
     fn check(&mut self, rows: BTreeMap<u64, Vec<u8>>, outcome: &mut CrashTestOutcome) {
         for (row, data) in &self.acknowledged {
             match rows.get(row) {

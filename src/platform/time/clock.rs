@@ -28,15 +28,16 @@ enum ClockSource {
 }
 
 impl Clock {
-    /// Returns the system clock, which shows exact virtual time in a simulation. Its monotonic time starts at zero.
+    /// Returns the system clock. In a simulation, it shows the virtual time without offset or drift. Its monotonic time
+    /// starts at zero.
     pub fn system() -> Clock {
         Clock {
             start: ClockSource::System(Instant::now()),
         }
     }
 
-    /// Returns a clock with the offset and drift of `clock`. Its monotonic time starts at zero, while `clock` itself
-    /// survives restarts.
+    /// Returns a clock for one run of a simulated member, with the offset and drift of `clock`. The returned clock's
+    /// monotonic time starts at zero. `clock` itself is kept across restarts of the member.
     #[cfg(simulated)]
     pub fn simulated(clock: SimClock) -> Clock {
         let start = clock.elapsed();
@@ -54,14 +55,14 @@ impl Clock {
         }
     }
 
-    /// Returns the wall-clock time in whole seconds since the Unix epoch, or 0 for an earlier time.
+    /// Returns the wall-clock time in whole seconds since the Unix epoch, or 0 if the clock is set before 1970.
     pub fn unix_seconds(&self) -> u64 {
         let since = self.wall().duration_since(SystemTime::UNIX_EPOCH);
         since.map_or(0, |since| since.as_secs())
     }
 
-    /// Returns the wall-clock time in nanoseconds since the Unix epoch. The result is 0 for an earlier time and
-    /// saturates in the year 2262.
+    /// Returns the wall-clock time in nanoseconds since the Unix epoch. The result is 0 if the clock is set before
+    /// 1970, and saturates in the year 2262.
     pub fn unix_nanos(&self) -> i64 {
         let since = self.wall().duration_since(SystemTime::UNIX_EPOCH);
         since.map_or(0, |since| {

@@ -12,7 +12,8 @@ pub struct SimClock(Arc<Mutex<SimClockState>>);
 
 #[derive(Debug, Default)]
 struct SimClockState {
-    /// The point at which the drift last changed. It is set on first use, which must happen inside the simulation.
+    /// Reference point from which the clock's time is computed: the moment at which the drift last changed. It is first
+    /// set when the clock is first read, which must happen inside the simulation.
     anchor: Option<DriftAnchor>,
     offset_ms: i64,
     drift_ppm: i64,
@@ -20,11 +21,11 @@ struct SimClockState {
 
 #[derive(Clone, Copy, Debug)]
 struct DriftAnchor {
-    /// True (virtual) time at the anchor.
+    /// The simulation's virtual time at the moment when the drift last changed.
     exact: Instant,
-    /// This clock's elapsed time at the anchor.
+    /// Time that had elapsed on this drifting clock when the drift last changed.
     elapsed: Duration,
-    /// True wall-clock time at the clock's first use.
+    /// The simulation's wall-clock time, without offset or drift, when this clock was first read.
     began: SystemTime,
 }
 
@@ -34,8 +35,8 @@ impl SimClock {
         SimClock::default()
     }
 
-    /// Sets the offset of the wall clock in milliseconds, replacing the previous offset. Only [`super::Clock::wall`]
-    /// sees the jump.
+    /// Sets the offset of the wall clock in milliseconds, replacing the previous offset. [`super::Clock::wall`] jumps
+    /// accordingly, but the monotonic time is not affected.
     pub fn set_offset_ms(&self, offset_ms: i64) {
         self.state().offset_ms = offset_ms;
     }
@@ -56,7 +57,8 @@ impl SimClock {
         state.drift_ppm = drift_ppm;
     }
 
-    /// Returns how far the wall clock is ahead of the true time, in microseconds, and its drift in parts per million.
+    /// Returns this clock's deviation from the simulation's true time, as a pair: how far the wall clock is ahead, in
+    /// microseconds, and the drift, in parts per million.
     pub fn error(&self) -> (i64, i64) {
         let (shown, exact) = (self.wall(), SystemTime::now());
         let micros = |time: Duration| i64::try_from(time.as_micros()).unwrap_or(i64::MAX);

@@ -5,8 +5,8 @@ use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// A wrapper for tokio's sleep that registers only one timer per deadline. The simulated sleep registers a new timer on
-/// every poll, and connections and the event loop poll theirs for every message.
+/// A wrapper for tokio's `sleep` that registers only one timer per deadline. The simulated `sleep` registers a new
+/// timer on every poll. That is costly, because connections and the event loop poll their sleeps for every message.
 pub(crate) struct Sleep {
     inner: Pin<Box<tokio::time::Sleep>>,
     /// The waker for which a simulated timer is already registered.

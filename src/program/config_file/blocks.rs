@@ -7,7 +7,8 @@ pub(super) struct ConfigBlock {
     flags: &'static [(&'static str, &'static str)],
 }
 
-/// All nested blocks. If two blocks have the same flag, error messages name the first.
+/// All nested blocks of the configuration file. If two blocks can set the same flag, error messages name the first
+/// block.
 const BLOCKS: [ConfigBlock; 4] = [
     ConfigBlock {
         key: "peer-transport-security",
@@ -71,16 +72,16 @@ pub(super) fn find(key: &str) -> Option<&'static ConfigBlock> {
     BLOCKS.iter().find(|block| block.key == key)
 }
 
-/// Returns the key of the block in which the flag `name` must be nested. etcd does not read such a flag at the top
-/// level.
+/// Returns the name of the configuration block in which the flag `name` must be nested, or `None` if it is a top-level
+/// flag. etcd does not read a block's flags at the top level.
 pub(super) fn containing_block(name: &str) -> Option<&'static str> {
     let contains_flag = |block: &&ConfigBlock| block.flags.iter().any(|(_, flag)| *flag == name);
     BLOCKS.iter().find(contains_flag).map(|block| block.key)
 }
 
 impl ConfigBlock {
-    /// Returns the flag that `key` sets in this block. The flag's own name is also accepted as a key, because some
-    /// guides use it.
+    /// Returns the flag that the nested YAML `key` sets in this block. The flag's own name is also accepted as a key,
+    /// because some etcd guides write it that way.
     pub(super) fn flag(&self, key: &str) -> Option<&'static str> {
         let is_match = |(known, flag): &&(&str, &str)| *known == key || *flag == key;
         let known = self.flags.iter().find(is_match);

@@ -40,8 +40,8 @@ pub(crate) fn read(path: &Path) -> Result<Vec<FlagInput>, String> {
     Ok(given)
 }
 
-/// Returns the default for `advertise-client-urls` if the file sets only `listen-client-urls`. etcd requires both flags
-/// together only on the command line.
+/// Returns the default value of `advertise-client-urls` if the file sets `listen-client-urls` without it. etcd rejects
+/// that combination on the command line, but accepts it in a configuration file.
 fn default_advertise_urls(given: &[FlagInput]) -> Option<FlagInput> {
     let find = |name: &str| given.iter().find(|given| given.flag.name == name);
     let (listen_urls, name) = (find("listen-client-urls")?, "advertise-client-urls");
@@ -69,8 +69,8 @@ impl ConfigFilePath {
         FlagSource::File { path, line, column }
     }
 
-    /// Returns the flag name for a top-level key, or `None` if that flag is not allowed in a file. Fails for a key that
-    /// belongs in a block.
+    /// Returns the flag name for a top-level YAML key, or `None` if that flag is not allowed in a configuration file.
+    /// Fails for a key that must be nested in a block such as `peer-transport-security`.
     fn top_level_flag<'e>(&self, entry: &'e YamlEntry) -> Result<Option<&'e str>, String> {
         if let Some(block) = blocks::containing_block(&entry.key) {
             let reason = format!("'{}' must be nested under '{block}'", entry.key);
@@ -86,7 +86,8 @@ impl ConfigFilePath {
         })
     }
 
-    /// Converts `entry` to a value for the flag `name`. Returns `None` if the entry has no value.
+    /// Converts the YAML key-value pair `entry` to a value for the flag `name`. Returns `None` if the YAML value is
+    /// empty or null.
     fn flag_input(
         &self,
         entry: &YamlEntry,

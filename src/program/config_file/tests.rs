@@ -3,8 +3,8 @@
 use super::*;
 use tempfile::NamedTempFile;
 
-/// Reads `bytes` as a configuration file. Returns the flag names and values, or the error with the file's path replaced
-/// by `SAMPLE_CONFIG`.
+/// Reads `bytes` as a configuration file. Returns the flag names and values, or the error message with the file's path
+/// replaced by `FILE`.
 fn read_bytes(bytes: &[u8]) -> Result<Vec<(String, String)>, String> {
     let file = NamedTempFile::new().unwrap();
     std::fs::write(&file, bytes).unwrap();

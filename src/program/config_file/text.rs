@@ -28,8 +28,8 @@ pub(super) fn read(path: &Path) -> Result<String, String> {
     decode(&bytes).map_err(|reason| with_path(reason.to_owned()))
 }
 
-/// Detects the encoding as the YAML specification describes: by a byte order mark, or by the zero byte in the first
-/// character.
+/// Decodes the file's bytes as UTF-8 or UTF-16. The encoding is detected as the YAML specification describes: by a byte
+/// order mark, or by a zero byte in the first character.
 fn decode(bytes: &[u8]) -> Result<String, &'static str> {
     match bytes {
         [0xFF, 0xFE, rest @ ..] => utf_16(rest, u16::from_le_bytes),

@@ -77,7 +77,8 @@ pub(super) struct ChangeBatch {
 }
 
 impl ChangeBatch {
-    /// Creates an empty batch. One of the `max_txn_ops` operations is reserved for updating the position key.
+    /// Creates an empty batch. One of the `max_txn_ops` operations is reserved for updating the key that stores the
+    /// mirror's progress.
     pub(super) fn new(max_txn_ops: usize) -> ChangeBatch {
         ChangeBatch {
             changes: Vec::new(),
@@ -87,8 +88,8 @@ impl ChangeBatch {
         }
     }
 
-    /// Whether all of `changes` fit into the batch. A single change always fits into an empty batch, because the source
-    /// accepted it and the destination may too.
+    /// Whether all of `changes` fit into the batch. An empty batch takes a single change of any size: the source
+    /// cluster accepted that change, so the destination may accept it too.
     pub(super) fn has_room(&self, changes: &[KeyChange]) -> bool {
         let bytes: usize = changes.iter().map(KeyChange::bytes).sum();
         let count = self.changes.len() + changes.len();

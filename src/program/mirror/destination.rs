@@ -1,4 +1,5 @@
-//! Writes to the destination cluster. Each transaction also updates the mirror's position.
+//! Writes to the destination cluster. Each transaction also updates the mirror's position, the record of how far the
+//! source has been copied.
 
 use super::change::KeyChange;
 use super::error::MirrorError;
@@ -7,19 +8,21 @@ use super::remote::ClusterClient;
 use gatehouse::pb::etcdserverpb as pb;
 use pb::request_op::Request;
 
-/// The destination cluster of a mirror, with the position that was last read from or written to it.
+/// The destination cluster of a mirror, with the replication progress (position) that was last read from it or written
+/// to it.
 pub(super) struct MirrorDestination<'a> {
     remote: &'a ClusterClient,
-    /// Key that stores the mirror's position.
+    /// Key in the destination cluster under which the mirror stores its replication progress (position).
     key: &'a str,
     prefix: &'a str,
-    /// Destination revision at which the position was last written, or 0 if there is no position.
+    /// Mod revision of the destination key that stores the mirror's progress, or 0 if that key does not exist.
     position_revision: i64,
     position: Option<MirrorPosition>,
 }
 
 impl<'a> MirrorDestination<'a> {
-    /// Reads the position that earlier attempts stored in the destination.
+    /// Opens the destination, and reads the replication progress (position) that earlier runs of the mirror stored
+    /// there under `key`.
     pub(super) async fn open(
         remote: &'a ClusterClient,
         key: &'a str,
@@ -47,13 +50,13 @@ impl<'a> MirrorDestination<'a> {
         })
     }
 
-    /// Returns the stored position, or `None` if there is none.
+    /// Returns the replication progress stored in the destination, or `None` if there is none.
     pub(super) fn position(&self) -> Option<MirrorPosition> {
         self.position
     }
 
-    /// Applies `changes` and stores `position` in one transaction. Fails if the position key has changed since this
-    /// attempt last saw it.
+    /// Applies `changes` and stores the new replication progress `position` in one transaction. Fails if the key that
+    /// stores the progress has changed since this mirror last read or wrote it.
     pub(super) async fn write(
         &mut self,
         changes: Vec<KeyChange>,
@@ -85,13 +88,13 @@ impl<'a> MirrorDestination<'a> {
         Ok(())
     }
 
-    /// Whether `value` is the position that this attempt last wrote.
+    /// Whether `value` is the JSON form of the replication progress that this mirror last wrote to the destination.
     fn is_last_written(&self, value: &[u8]) -> bool {
         let position = self.position;
         position.is_some_and(|position| position.to_json(self.prefix).as_bytes() == value)
     }
 
-    /// Deletes the position key, to clean up after a mirror that could not start.
+    /// Deletes the key that stores the mirror's progress, to clean up after a mirror that could not start.
     pub(super) async fn delete_position(&self) -> Result<(), MirrorError> {
         let delete = Request::RequestDeleteRange(pb::DeleteRangeRequest {
             key: self.key.to_owned().into(),
@@ -108,8 +111,8 @@ impl<'a> MirrorDestination<'a> {
         self.remote.txn(txn).await.map(drop)
     }
 
-    /// Returns an error if `source` is the same cluster as the destination, because a mirror onto itself would never
-    /// finish.
+    /// Returns an error if `source` is the same cluster as the destination, because mirroring a cluster onto itself
+    /// would never finish.
     pub(super) async fn check_distinct_from(
         &self,
         source: &ClusterClient,

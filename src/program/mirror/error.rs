@@ -1,8 +1,8 @@
-//! Errors of a mirror attempt, classified by whether a retry can help.
+//! Errors that interrupt the mirror, classified by whether a retry can help.
 
 use tonic::Code;
 
-/// Error that ends a mirror attempt.
+/// An error that interrupts the mirror, classified by whether a retry can help.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum MirrorError {
     /// A temporary failure. The mirror retries.

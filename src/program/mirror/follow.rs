@@ -15,8 +15,8 @@ use tokio::time::{MissedTickBehavior, interval};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Status, Streaming};
 
-/// Maximum number of watch responses that are buffered while the destination is being written. Further responses wait
-/// in the source.
+/// Maximum number of watch responses that are buffered while the mirror writes to the destination. Further responses
+/// wait in the source cluster.
 const BUFFERED_RESPONSES_MAX: usize = 16;
 
 /// Interval at which the mirror queries the source's revision and renews the leases that are due.
@@ -26,7 +26,8 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 type WatchResult = Result<pb::WatchResponse, Status>;
 
 impl MirrorSession<'_> {
-    /// Replicates every change after `position` until an error occurs.
+    /// Watches the source and copies every change after the source revision in `position` to the destination, until an
+    /// error occurs.
     pub(super) async fn follow(&mut self, mut position: MirrorPosition) -> Result<(), MirrorError> {
         let (requests, watch) = mpsc::channel(1);
         let mut reader = JoinSet::new();
@@ -99,8 +100,8 @@ impl MirrorSession<'_> {
         }
     }
 
-    /// Splits one source transaction that is too large into several destination transactions. All but the last mark the
-    /// position as unfinished.
+    /// Applies one source transaction that is too large for the destination as several smaller transactions. All but
+    /// the last store the mirror's progress as unfinished, so that an interruption in between is detected.
     async fn apply_in_parts(
         &mut self,
         changes: Vec<KeyChange>,
@@ -165,7 +166,8 @@ fn watch_request(union: RequestUnion) -> pb::WatchRequest {
     }
 }
 
-/// Groups events by revision. It skips the position keys of all mirrors, including this mirror's key `position_key`.
+/// Groups watch events by revision. Skips events for the keys in which mirrors store their progress, including this
+/// mirror's `position_key`.
 fn by_revision(events: Vec<mvccpb::Event>, position_key: &str) -> BTreeMap<i64, Vec<KeyChange>> {
     let mut changes = BTreeMap::new();
     for event in events {

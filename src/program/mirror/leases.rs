@@ -1,6 +1,6 @@
 //! Leases of mirrored keys. Each key is attached to a lease with the same id in the destination. The mirror renews that
-//! lease for as long as the key is attached to it in the source. After a switch-over, clients renew their own leases,
-//! and the remaining leases expire as they would have in the source.
+//! lease for as long as the key is attached to it in the source. After clients have switched over to the destination,
+//! they renew their own leases, and the remaining leases expire as they would have in the source.
 
 use super::change::KeyChange;
 use super::error::MirrorError;
@@ -10,7 +10,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// TTL in seconds for a lease that ended in the source before its key was copied. The deletion of that key will follow.
+/// TTL in seconds for a destination lease whose original has already expired or been revoked in the source. The value
+/// matters little, because the deletion of the lease's keys will be mirrored soon.
 const FALLBACK_TTL: i64 = 60;
 
 /// Number of times that a lease is renewed within its TTL.
@@ -22,7 +23,8 @@ pub(super) struct MirroredLeases {
     /// Lease id of each key that has a lease.
     keys: BTreeMap<Bytes, i64>,
     by_id: BTreeMap<i64, MirroredLease>,
-    /// Whether all keys that have a lease are known.
+    /// Whether `keys` lists every mirrored key that has a lease. It is false until the mirror has scanned all keys of
+    /// the source.
     pub(super) complete: bool,
 }
 
@@ -84,8 +86,8 @@ impl MirroredLeases {
         Ok(())
     }
 
-    /// Renews the leases that are due, or all leases if `all` is set. Returns the keys of leases that have expired in
-    /// the destination, and marks those leases as missing.
+    /// Renews the destination's leases that are due, or all of them if `all` is set. If a lease turns out to have
+    /// expired in the destination, it is marked as missing, and the keys that were attached to it are returned.
     pub(super) async fn renew(
         &mut self,
         to: &ClusterClient,

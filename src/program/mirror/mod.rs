@@ -1,8 +1,8 @@
 //! `gatehouse mirror`: copies the keys of one cluster to another and then replicates every change.
 //!
-//! An attempt ([`session`]) either compares all keys or resumes from the position stored in the destination. It then
-//! follows a watch on the source until the first error. The next attempt needs no state from the previous one, so it
-//! may run in another process.
+//! The mirror runs in attempts ([`session`]). An attempt starts by comparing all keys, or by resuming from the position
+//! (the last copied source revision) that is stored in the destination. It then follows a watch on the source until the
+//! first error. The next attempt needs no state from the previous one, so it may run in another process.
 
 mod change;
 mod destination;
@@ -30,7 +30,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::sleep;
 
-/// Initial backoff between attempts. It doubles after each attempt that makes no progress.
+/// Initial backoff before the mirror retries after an error. It doubles after each attempt that makes no progress.
 const INITIAL_BACKOFF: Duration = Duration::from_millis(100);
 
 /// Maximum number of times that the backoff doubles.
@@ -64,7 +64,8 @@ pub(super) fn run(args: MirrorArgs) -> Result<(), ProgramError> {
     })
 }
 
-/// Runs attempts with exponential backoff until one fails permanently, and returns that error's message.
+/// Runs the mirror and retries with exponential backoff after each transient error. Returns the message of the first
+/// permanent error.
 async fn run_with_retries(
     settings: &MirrorSettings,
     clusters: [ClusterClient; 2],

@@ -21,12 +21,13 @@ pub(super) struct RangePager<'a> {
     /// Request for the next page, or `None` after the last page.
     next: Option<pb::RangeRequest>,
     page: VecDeque<mvccpb::KeyValue>,
-    /// This mirror's position key. It is skipped, like the position keys of other mirrors.
+    /// Key under which this mirror stores its progress. The pager skips it, as well as the progress keys of other
+    /// mirrors.
     position_key: &'a str,
 }
 
 impl<'a> RangePager<'a> {
-    /// Creates a pager for the range of the request `first`.
+    /// Creates a pager over the key range of the request `first`.
     pub(super) fn new(
         remote: &'a ClusterClient,
         first: pb::RangeRequest,
@@ -72,7 +73,8 @@ impl<'a> RangePager<'a> {
     }
 }
 
-/// Returns the key limit for the next page, scaled from the size of `page` to reach the target page size.
+/// Returns the key limit for the next page. It scales the previous `limit` by the size of `page`, so that the next page
+/// has about `PAGE_BYTES` bytes.
 fn next_limit(limit: i64, page: &[mvccpb::KeyValue]) -> i64 {
     let bytes: usize = page.iter().map(|kv| kv.key.len() + kv.value.len()).sum();
     let bytes = i64::try_from(bytes).unwrap_or(i64::MAX).max(1);

@@ -12,14 +12,16 @@ use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 /// Replication progress of a mirror, as stored in the destination cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct MirrorPosition {
-    /// Id of the source cluster.
+    /// Id of the source cluster, from which the mirror copies.
     pub(super) cluster: u64,
-    /// Source revision up to which all changes have been copied, unless `unfinished` is set.
+    /// Source revision up to which all changes have been copied. If `unfinished` is set, the destination has reached
+    /// this revision only in part.
     pub(super) revision: i64,
-    /// Whether the initial copy, or a revision that is too large for one transaction, is only partly applied.
+    /// Whether the destination is partway through a change that takes several transactions: the initial full copy, or
+    /// one very large source revision.
     pub(super) unfinished: bool,
-    /// Fingerprint ([`marks`]) of the keys that `revision` wrote, or 0 if unknown. It detects a source that was
-    /// restored from a backup and has reached the same revision again with different writes.
+    /// Hash of the keys that the source wrote at `revision` (see `revision_fingerprint`), or 0 if unknown. It detects a
+    /// source that was restored from a backup and has reached the same revision again with different writes.
     pub(super) fingerprint: u64,
 }
 
@@ -46,8 +48,8 @@ impl MirrorPosition {
         .to_string()
     }
 
-    /// Decodes the output of [`MirrorPosition::to_json`]. Returns `None` if the value is invalid or belongs to another
-    /// prefix.
+    /// Decodes the output of [`MirrorPosition::to_json`]. Returns `None` if the value is invalid, or if it was written
+    /// by a mirror of a key prefix other than `prefix`.
     pub(super) fn from_json(value: &[u8], prefix: &str) -> Option<MirrorPosition> {
         let value: Value = serde_json::from_slice(value).ok()?;
         if value["prefix"] != prefix {
@@ -66,13 +68,14 @@ impl MirrorPosition {
     }
 }
 
-/// Whether `key` is the position key of any mirror, including this mirror's key `own`. Such keys describe the cluster
-/// that holds them and are never copied.
+/// Whether `key` is a key in which some mirror stores its progress. `own` is the key that this mirror uses. Such keys
+/// are meaningful only in the cluster that holds them, so they are never copied.
 pub(super) fn is_position_key(key: &[u8], own: &str) -> bool {
     key == own.as_bytes() || key.starts_with(POSITION_KEY_PREFIX.as_bytes())
 }
 
-/// Returns the start and end of the key range with `prefix`. An empty prefix selects all keys.
+/// Returns the start and exclusive end of the range of all keys that begin with `prefix`. An empty prefix selects all
+/// keys.
 pub(super) fn prefix_range(prefix: &str) -> (Vec<u8>, Vec<u8>) {
     let everything = (vec![0], vec![0]);
     let mut end = prefix.as_bytes().to_vec();
@@ -86,8 +89,8 @@ pub(super) fn prefix_range(prefix: &str) -> (Vec<u8>, Vec<u8>) {
     }
 }
 
-/// Returns a comparison that holds if the position key was last written at revision `mod_revision` of the destination. A
-/// revision of 0 means that the key must not exist.
+/// Returns a transaction condition that holds if no other writer has changed the mirror's stored position: `key` must
+/// still have the given `mod_revision` in the destination. A revision of 0 means that the key must not exist.
 pub(super) fn position_unchanged(key: &str, mod_revision: i64) -> pb::Compare {
     pb::Compare {
         result: pb::compare::CompareResult::Equal.into(),

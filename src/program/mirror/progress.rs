@@ -12,9 +12,10 @@ const LOG_INTERVAL: Duration = Duration::from_mins(1);
 pub(super) enum MirrorPhase {
     /// The mirror is still connecting to the clusters.
     Connecting,
-    /// The initial copy is running and has compared this many keys.
+    /// The initial full copy is running. Holds the number of keys compared so far between source and destination.
     Copying(u64),
-    /// The mirror follows the source and lags behind it by this many revisions.
+    /// The mirror is copying new changes as they happen. Holds the number of revisions by which it lags behind the
+    /// source.
     Following(i64),
 }
 
@@ -27,7 +28,7 @@ pub(super) struct ProgressReporter {
     logged: Option<Instant>,
     /// Whether the mirror has made progress since the retry loop last checked.
     has_progressed: bool,
-    /// The error that was last reported, so that it is not repeated.
+    /// The error that was last printed. It is kept so that the same error is not printed twice in a row.
     last_error: Option<String>,
 }
 

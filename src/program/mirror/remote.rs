@@ -20,14 +20,15 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(15);
 /// Timeout for connecting to a member. It is generous because the cluster may be in a distant data centre.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Keep-alive pings for the connection to the source. etcd treats more frequent pings as abuse, and also any ping on a
-/// connection without calls. The destination has no open stream and so gets no pings.
+/// Keep-alive ping settings for the connection to the source cluster. The interval is long because etcd treats frequent
+/// pings as abuse. etcd also objects to pings on a connection without open calls, so the connection to the destination,
+/// which has no open stream, sends none.
 const SOURCE_KEEPALIVE: Keepalive = Keepalive {
     interval: Duration::from_secs(10),
     timeout: Duration::from_secs(10),
 };
 
-/// Client for one cluster. It uses one member at a time.
+/// gRPC client for the mirror's source or destination cluster. It sends requests to one member at a time.
 pub(super) struct ClusterClient {
     members: Vec<(String, Channel)>,
     /// Index of the member that requests are sent to.
@@ -37,7 +38,8 @@ pub(super) struct ClusterClient {
 }
 
 impl ClusterClient {
-    /// Creates a client without connecting yet. `has_stream` enables keep-alive pings.
+    /// Creates a client without connecting yet. Set `has_stream` if the client will keep a watch stream open, which
+    /// enables keep-alive pings.
     ///
     /// # Errors
     /// Returns an error if the TLS files cannot be loaded.
@@ -185,7 +187,7 @@ impl ClusterClient {
             .into_inner())
     }
 
-    /// Prefixes an error message with the URL of the current member.
+    /// Prefixes an error message with the URL of the member that this client currently uses.
     pub(super) fn with_endpoint(&self, text: &str) -> String {
         format!(
             "{}: {}",
@@ -194,7 +196,7 @@ impl ClusterClient {
         )
     }
 
-    /// Converts a gRPC status to a transient, permanent or compaction error of the mirror.
+    /// Converts a gRPC status to a mirror error of one of three classes: transient, permanent, or "revision compacted".
     pub(super) fn classify_error(&self, status: &Status) -> MirrorError {
         MirrorError::from_status(status.code(), status.message(), |text| {
             self.with_endpoint(text)

@@ -1,4 +1,5 @@
-//! One attempt to mirror. It starts with connections to both clusters and runs until the first error.
+//! One attempt to mirror keys from the source to the destination. It starts with connections to both clusters and runs
+//! until the first error.
 
 use super::change::{ChangeBatch, KeyChange};
 use super::destination::{MirrorDestination, single_key_request};
@@ -12,7 +13,8 @@ use crate::args::commands::mirror::MirrorSettings;
 use bytes::Bytes;
 use gatehouse::pb::etcdserverpb as pb;
 
-/// State of one mirror attempt: the two cluster clients, the settings, the position and the leases.
+/// State of one attempt to mirror keys: the clients of both clusters, the settings, the replication progress and the
+/// mirrored leases.
 pub(super) struct MirrorSession<'a> {
     pub(super) from: &'a ClusterClient,
     pub(super) to: &'a ClusterClient,
@@ -25,7 +27,8 @@ pub(super) struct MirrorSession<'a> {
 }
 
 impl MirrorSession<'_> {
-    /// Resumes from the stored position, or starts with a full copy, and then follows the source until an error occurs.
+    /// Brings the destination up to date, either by resuming from its stored position or with a full copy. Then copies
+    /// the source's new changes until an error occurs.
     pub(super) async fn run(&mut self) -> Result<(), MirrorError> {
         let mut position = self.resume_position().await?;
         loop {
@@ -45,8 +48,8 @@ impl MirrorSession<'_> {
         }
     }
 
-    /// Returns the stored position if the mirror can resume from it, or `None` if a full copy is needed. Fails if a
-    /// full copy would need `--overwrite`.
+    /// Returns the position stored in the destination if the mirror can resume from it, or `None` if a full copy is
+    /// needed. Fails if that copy would replace existing data and `--overwrite` was not given.
     async fn resume_position(&mut self) -> Result<Option<MirrorPosition>, MirrorError> {
         let (cluster, newest) = self.source_id_and_revision().await?;
         let Some(position) = self.target.position() else {
@@ -74,8 +77,8 @@ impl MirrorSession<'_> {
         Err(MirrorError::Permanent(self.to.with_endpoint(text)))
     }
 
-    /// Whether the source's writes at the revision of `position` match the stored fingerprint. They differ if the
-    /// source was restored from a backup.
+    /// Whether the keys that the source wrote at `position.revision` still have the hash recorded in `position`. The
+    /// hashes differ if the source was restored from a backup and has since taken different writes.
     async fn source_matches_fingerprint(
         &self,
         position: MirrorPosition,
@@ -91,7 +94,7 @@ impl MirrorSession<'_> {
         }
     }
 
-    /// Computes the fingerprint ([`marks`]) of the keys that the source wrote at `revision`.
+    /// Computes the hash (`revision_fingerprint`) of the keys that the source wrote at `revision`.
     async fn source_fingerprint(&self, revision: i64) -> Result<u64, MirrorError> {
         let written = pb::RangeRequest {
             min_mod_revision: revision,
@@ -103,7 +106,8 @@ impl MirrorSession<'_> {
         Ok(revision_fingerprint(&written))
     }
 
-    /// Whether a mirror has run in the opposite direction, from the destination to the source, since `position`.
+    /// Whether another mirror has copied in the opposite direction, from the destination to the source, since
+    /// `position` was stored.
     async fn was_reversed(&self, position: MirrorPosition) -> Result<bool, MirrorError> {
         let key = single_key_request(&self.settings.position_key);
         let found = match self.from.range(key.clone()).await {
@@ -227,8 +231,8 @@ impl MirrorSession<'_> {
         self.resume(position).await
     }
 
-    /// Renews all leases and restores the keys whose leases expired in the destination while the mirror was not
-    /// running.
+    /// Prepares to continue mirroring from `position`. Renews all mirrored leases in the destination, and writes back
+    /// the keys that the destination deleted because their leases expired while the mirror was not running.
     async fn resume(&mut self, position: MirrorPosition) -> Result<MirrorPosition, MirrorError> {
         if !self.leases.complete {
             let all = self.range_request(position.revision, true);
@@ -244,7 +248,8 @@ impl MirrorSession<'_> {
         Ok(position)
     }
 
-    /// Renews the leases that are due, and restores the keys of any that have expired in the destination.
+    /// Renews the destination's leases that are due for renewal. If one of them has already expired there, writes its
+    /// keys back.
     pub(super) async fn renew_due_leases(
         &mut self,
         position: MirrorPosition,
@@ -272,7 +277,8 @@ impl MirrorSession<'_> {
         Ok(())
     }
 
-    /// Applies `changes` and the new `position` to the destination, after granting the leases that the changes need.
+    /// Writes `changes` and the new `position` to the destination. Any leases that the changed keys are attached to are
+    /// granted there first.
     pub(super) async fn apply_changes(
         &mut self,
         changes: Vec<KeyChange>,

@@ -1,6 +1,7 @@
-//! All authorisation checks. They run in an order that clients can observe: auth disabled, anonymous caller, invalid
-//! credential, stale auth revision (only for key-value requests with a JWT), permission. The result depends only on the
-//! replicated state and the entry.
+//! All authorisation checks. Their order determines which error a client sees. It is: whether auth is disabled, whether
+//! the caller is anonymous, whether the credential is invalid, whether the auth revision is stale (only for key-value
+//! requests with a JWT), and finally the permission itself. The result depends only on the replicated state and the log
+//! entry.
 
 use super::super::command::{
     Caller, Compare, Credential, DeleteRange, Identity, Put, Range, RawRange, Txn, TxnOp,
@@ -20,13 +21,13 @@ pub(in crate::state) enum KeyAccess<'a> {
     Unrestricted,
     /// The caller may access the keys that its roles allow.
     Limited(&'a UserPermissions),
-    /// The caller may access no keys, because its certificate's CN is not a known user.
+    /// The caller may access no keys, because the common name (CN) of its certificate is not a known user.
     Nothing,
 }
 
 /// The authenticated party whose permissions apply to a request.
 enum AuthSubject<'a> {
-    /// No check is needed: auth is disabled, or the caller is the cluster itself.
+    /// No check is needed: auth is disabled, or the request comes from a member and not from a client.
     Unchecked,
     /// A user with a valid credential.
     User(&'a UserName),
@@ -85,8 +86,8 @@ impl AuthStore {
         }
     }
 
-    /// Returns the keys that the caller of a key-value request may access. A JWT's auth revision is checked before the
-    /// user's permissions, even for `root`, as etcd's `isOpPermitted` does for every caller.
+    /// Returns the keys that the caller of a key-value request may access. A JWT with a stale auth revision is rejected
+    /// first, even for `root`. etcd's `isOpPermitted` checks in the same order.
     ///
     /// # Errors
     /// Returns [`ApplyError::UserEmpty`] for an anonymous caller, [`ApplyError::InvalidAuthToken`] for an invalid
@@ -101,12 +102,13 @@ impl AuthStore {
         Ok(self.access_of(user))
     }
 
-    /// Returns the keys that the caller of a long-running request, such as a watch, may still access. Token expiry and
-    /// a stale auth revision are ignored, but a change of the user's epoch invalidates the credential.
+    /// Returns the keys that the caller of a long-running request, such as a watch, may still access. The request
+    /// survives the expiry of its token and unrelated auth changes. It does not survive a change that invalidates the
+    /// user's credentials, such as a new password.
     ///
     /// # Errors
     /// Returns [`ApplyError::UserEmpty`] for an anonymous caller, [`ApplyError::PermissionDenied`] if the user has been
-    /// deleted, and [`ApplyError::InvalidAuthToken`] if the user's epoch has changed.
+    /// deleted, and [`ApplyError::InvalidAuthToken`] if the user's credentials have been invalidated.
     pub(in crate::state) fn long_running_access(
         &self,
         caller: &Caller,
@@ -132,9 +134,10 @@ impl AuthStore {
         Ok(self.access_of(name))
     }
 
-    /// Revalidates the caller of a long-running request, and returns a caller that is valid for a new request. If the
-    /// token has expired or its auth revision is stale, the credential is replaced by the equivalent of a JWT at the
-    /// current auth revision. That credential is valid until the next auth change.
+    /// Checks that the caller of a long-running request is still valid, and returns a caller that can be used for
+    /// follow-up requests. If the original token has expired or its auth revision is stale, the returned caller is
+    /// treated as if it had presented a JWT with the current auth revision. It then stays valid until the next auth
+    /// change.
     ///
     /// # Errors
     /// Returns the errors of [`AuthStore::long_running_access`].
@@ -189,8 +192,8 @@ impl AuthStore {
         }
     }
 
-    /// Whether `credential` is still valid for the user `name`. Only the issuer can revoke a certificate, so a
-    /// certificate is valid here even if the user does not exist. Permissions are checked separately.
+    /// Whether `credential` is still valid for the user `name`. A client certificate always is, even if the user does
+    /// not exist, because only its issuer can revoke it. Permissions are checked separately.
     fn is_credential_valid(&self, name: &UserName, credential: &Credential) -> bool {
         if planted(Bug::AuthRevisionIgnoredA) {
             return true;
@@ -217,10 +220,12 @@ impl AuthStore {
     }
 }
 
-/// Returns the auth revision that must still be current for the caller's key-value requests to be accepted. Only a JWT
-/// has one, because its claim is the same on every member that verifies it. For a simple token, the state holds both
-/// the token's validity and the user's permissions, so unrelated auth changes since the lookup are no reason to reject
-/// a request.
+/// Returns the auth revision that the caller's JWT claims. Key-value requests are rejected once that revision is no
+/// longer current.
+///
+/// Returns `None` for all other credentials. Only a JWT carries a revision that is the same on every member. A simple
+/// token needs none: its validity and the user's permissions are both in the replicated state, so unrelated auth
+/// changes are no reason to reject the request.
 fn claimed_revision(caller: &Caller) -> Option<u64> {
     match caller.identity {
         Identity::User(_, Credential::Jwt(_)) if planted(Bug::AuthRevisionIgnoredB) => None,
@@ -262,7 +267,7 @@ impl KeyAccess<'_> {
     }
 
     /// Checks that the caller may execute `delete`. It needs write permission on the range, and read permission if the
-    /// deleted pairs are requested.
+    /// deleted key-value pairs are requested.
     pub(in crate::state) fn delete_range(&self, delete: &DeleteRange) -> Result<(), ApplyError> {
         self.write(&delete.range)?;
         if delete.prev_kv && planted(Bug::PrevKvUnguardedB) {
@@ -274,9 +279,9 @@ impl KeyAccess<'_> {
         }
     }
 
-    /// Checks that the caller may execute `txn`: all comparisons and *both* branches, including nested transactions.
-    /// The choice of branch would leak information about the keys, so the comparisons are not evaluated before this
-    /// check.
+    /// Checks that the caller has the permissions for all of `txn`: its comparisons and *both* branches, including
+    /// nested transactions. Checking only the branch that would run would reveal the result of the comparisons to an
+    /// unauthorised caller.
     pub(in crate::state) fn txn(&self, txn: &Txn, leases: &Leases) -> Result<(), ApplyError> {
         self.compares(&txn.compares)?;
         self.branch(&txn.success, leases)?;
@@ -338,8 +343,9 @@ mod tests {
         prefix_hash: [1; 32],
     };
 
-    /// Returns a state in which `alice` has epoch 5 and a token that was issued at `epoch`. Apply revokes tokens when
-    /// the epoch changes, so the two differ only in a corrupt image.
+    /// Returns a state in which the credentials of `alice` are valid from auth revision 5 (her credential epoch), and
+    /// her token records the epoch `epoch`. The two can differ only in corrupt data, because apply revokes a user's
+    /// tokens whenever the epoch changes.
     fn state_with_token_epoch(epoch: u64) -> State {
         let alice = UserRecord {
             created_revision: 3,

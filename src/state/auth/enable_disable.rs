@@ -17,12 +17,12 @@ impl AuthStore {
         self.revision
     }
 
-    /// Enables auth, or does nothing if it is already enabled. The generation is incremented, but the auth revision is
-    /// not, as in etcd.
+    /// Enables auth, or does nothing if it is already enabled. As in etcd, the auth revision does not change. Only the
+    /// internal change counter (`generation`) is incremented.
     ///
     /// # Errors
     /// Returns [`ApplyError::RootUserNotExist`] or [`ApplyError::RootRoleNotExist`] if there is no user `root` with the
-    /// role `root`, which is needed to disable auth again.
+    /// role `root`. Such a user is needed to disable auth again.
     pub(in crate::state) fn enable(
         &mut self,
         effects: &mut ApplyEffects,

@@ -1,5 +1,5 @@
-//! The state machine's part of a login: it provides the record for the password comparison and applies the
-//! `Authenticate` entry. It never sees a password or the text of a token.
+//! The state machine's part of a login: it provides the password hash to check against, and applies the `Authenticate`
+//! log entry. It never sees a plaintext password or token.
 
 use super::super::LoginRecord;
 use super::super::command::{Authenticate, TokenKey, TokenKind};
@@ -11,7 +11,7 @@ use super::AuthStore;
 use crate::planted::{Bug, planted};
 
 impl AuthStore {
-    /// Returns the password hash and epoch needed to check a login, or `None` for an unknown user.
+    /// Returns the data needed to check a login of `user`, including the password hash, or `None` for an unknown user.
     pub(in crate::state) fn login_record(&self, user: &UserName) -> Option<LoginRecord> {
         self.users.get(user).map(|record| LoginRecord {
             password: record.password.clone(),
@@ -20,8 +20,9 @@ impl AuthStore {
         })
     }
 
-    /// Issues a token if the user's epoch is the one at which the password was compared. The epoch changes with every
-    /// password change, and when the user is deleted and created again.
+    /// Applies a login whose password has already been verified, and issues a token. If the user's credentials were
+    /// invalidated after that verification, it issues none and responds that the login must be retried. This happens
+    /// when the password changes, or when the user is deleted and created again.
     ///
     /// # Errors
     /// Returns [`ApplyError::AuthNotEnabled`] if auth is disabled, [`ApplyError::AuthFailed`] if the user is unknown or
@@ -81,7 +82,8 @@ mod tests {
         apply_as_cluster(state, op).unwrap()
     }
 
-    /// Applies a login whose password was changed after the comparison.
+    /// Applies a login for a user whose password was changed after the login's password check. Returns the resulting
+    /// state and response.
     fn login_racing_password_change() -> (State, Response) {
         let hash = |text: &'static str| PasswordHash(text.into());
         let root = UserAdd {

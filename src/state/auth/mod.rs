@@ -1,6 +1,6 @@
-//! The auth store: users, roles, tokens, the enabled flag and the auth revision. Derived data (each user's permissions
-//! and tokens) is built by the same functions on every change and in [`AuthStore::restore`]. `authorize` checks that
-//! the caller may make a change before any code here runs.
+//! The auth store: users, roles, tokens, the enabled flag and the auth revision. The per-user indexes of permissions
+//! and tokens are derived data. The same functions build them on every change and in [`AuthStore::restore`], so both
+//! give the same result. The module `authorize` checks that the caller may make a change before any code here runs.
 
 mod authorize;
 mod enable_disable;
@@ -38,9 +38,9 @@ pub(super) struct AuthStore {
     enabled: bool,
     /// The auth revision that clients see, as in etcd. It never decreases.
     revision: u64,
-    /// Counter of auth changes. Unlike the auth revision, it also counts AuthEnable.
+    /// Internal counter of auth changes. It increases whenever the auth revision does, and also on AuthEnable.
     generation: u64,
-    /// Lower bound of every user's epoch.
+    /// Auth revision below which no user's credentials are valid. AuthDisable and a restore from a backup raise it.
     epoch_floor: u64,
     users: OrdMap<UserName, UserRecord>,
     roles: OrdMap<RoleName, Role>,
@@ -79,12 +79,13 @@ impl AuthStore {
         store
     }
 
-    /// Planted bug: see [`super::State::planted_keep_stale_permissions`].
+    /// Planted bug: every user that also exists in the earlier auth store `before` gets its outdated cached permissions
+    /// from there.
     pub(super) fn planted_keep_stale_permissions(&mut self, before: &AuthStore) {
         self.permissions.planted_keep_stale(&before.permissions);
     }
 
-    /// Planted bug: see [`super::State::planted_clear_permissions`].
+    /// Planted bug: clears the cached key permissions of every user. Users with the role `root` keep full access.
     pub(super) fn planted_clear_permissions(&mut self) {
         self.permissions.planted_clear();
     }
@@ -97,7 +98,7 @@ impl AuthStore {
             .collect()
     }
 
-    /// Returns the roles in their stored form, by row name.
+    /// Returns the roles as the database rows that store them, by row name. A large role takes several rows.
     pub(super) fn roles(&self) -> BTreeMap<RoleName, Vec<Permission>> {
         let rows = self.roles.iter().flat_map(|(name, role)| role.rows(name));
         rows.filter_map(|(row, permissions)| Some((row, permissions?)))
@@ -129,12 +130,13 @@ impl AuthStore {
         digest::of_auth(meta, self.users.iter(), roles, self.tokens.iter())
     }
 
-    /// Returns the record of a simple token, if the token is live.
+    /// Returns the record of the simple token identified by `key`, or `None` if the token has expired or been revoked.
     pub(super) fn token(&self, key: &TokenKey) -> Option<&TokenRecord> {
         self.tokens.get(key)
     }
 
-    /// Returns the epoch of `user`: the auth revision from which the user's credentials are valid.
+    /// Returns the credential epoch of `user`: the auth revision from which the user's credentials are valid. It is the
+    /// latest of the user's creation, its last password change and `epoch_floor`.
     fn epoch(&self, user: &UserRecord) -> u64 {
         user.created_revision
             .max(user.password_revision)
@@ -148,7 +150,8 @@ impl AuthStore {
         self.revision
     }
 
-    /// Records an auth change: increments the generation and notifies watchers.
+    /// Records an auth change without touching the auth revision: increments the internal change counter (`generation`)
+    /// and notifies watchers.
     fn bump_generation(&mut self, effects: &mut ApplyEffects) {
         self.generation += 1;
         effects.events.push(Event::AuthChanged);

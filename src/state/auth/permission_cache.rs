@@ -11,11 +11,11 @@ use super::role::Role;
 use crate::planted::{Bug, planted};
 use imbl::{OrdMap, OrdSet};
 
-/// The effective permissions of all users. It has an entry for exactly the users that exist.
+/// Cache of the effective permissions of all users. It holds one item for each existing user and no others.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct PermissionCache {
     by_user: OrdMap<UserName, UserPermissions>,
-    /// The users that hold each role. A role without holders has no entry.
+    /// The users that hold each role. A role that no user holds is absent from the map.
     holders: OrdMap<RoleName, OrdSet<UserName>>,
 }
 
@@ -94,8 +94,8 @@ impl PermissionCache {
         }
     }
 
-    /// Planted bug: users that exist in `before` keep the permissions they had there, like a lazily filled cache that
-    /// is never invalidated.
+    /// Planted bug: every user that also exists in the earlier cache `before` gets its outdated permissions from there.
+    /// This imitates a cache that is never invalidated.
     pub(super) fn planted_keep_stale(&mut self, before: &PermissionCache) {
         for (name, permissions) in &before.by_user {
             if let Some(known) = self.by_user.get_mut(name) {
@@ -104,7 +104,8 @@ impl PermissionCache {
         }
     }
 
-    /// Planted bug: removes all key permissions from every user, like a cache that is never filled. Admins stay admins.
+    /// Planted bug: removes all key permissions from every user, like a cache that is never filled. Users with the role
+    /// `root` keep full access.
     pub(super) fn planted_clear(&mut self) {
         let names: Vec<UserName> = self.by_user.keys().cloned().collect();
         for name in names {

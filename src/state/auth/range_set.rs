@@ -14,12 +14,12 @@ pub(super) struct RangeSet {
     intervals: OrdMap<IntervalStart, UpperBound>,
 }
 
-/// The first key of an interval, with its leading bytes stored inline. Most comparisons need only those bytes, which
-/// avoids a cache miss at each step of a search through thousands of intervals.
+/// The first key of an interval, with a copy of its leading bytes stored inline. Two keys can usually be ordered by
+/// those bytes alone, which avoids a CPU cache miss at each step of a search through thousands of intervals.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct IntervalStart {
-    /// The first 16 bytes of the key, padded with zeros. If two heads differ, the keys sort in the same order as the
-    /// heads.
+    /// The first 16 bytes of the key as a number, padded with zeros. If this number differs for two keys, it determines
+    /// their order.
     head: u128,
     key: Bytes,
 }
@@ -63,8 +63,8 @@ impl RangeSet {
         self.intervals.insert(start, end);
     }
 
-    /// Whether the set contains every key of `range`. For an empty range, the set must contain its start key, as in
-    /// etcd. Clients that compute their ranges do sometimes request empty ones.
+    /// Whether the set contains every key of `range`. An empty range is covered only if the set contains its start key,
+    /// as in etcd. This case matters because clients that compute their ranges sometimes request empty ones.
     pub(super) fn covers(&self, range: &KeyRange) -> bool {
         if range.is_empty() {
             return self.covers(&KeyRange::single(&range.start));

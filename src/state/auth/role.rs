@@ -1,5 +1,6 @@
-//! A role's permissions and the rows in which they are stored. Most roles fit into one row. A large role is split into
-//! pages with one row each, so that a change rewrites one page instead of thousands of permissions.
+//! A role's permissions and the database rows in which they are stored. Most roles fit into one row. The permissions of
+//! a large role are split into groups, called pages, with one row each. A change then rewrites one page instead of
+//! thousands of permissions.
 
 use super::super::command::{Permission, PermissionKind, RawRange};
 use super::super::name::RoleName;
@@ -7,22 +8,24 @@ use imbl::OrdMap;
 use std::collections::BTreeMap;
 use xxhash_rust::xxh3::xxh3_64;
 
-/// Maximum number of permissions that a role stores in a single row. It is tiny in tests, so that they cross the limit
-/// often.
+/// Maximum number of permissions that a role stores in a single database row. A larger role is split over several rows.
+/// The limit is tiny in tests, so that they cross it often.
 const ONE_ROW_MAX: usize = if cfg!(test) { 2 } else { 128 };
 
-/// Permission kinds by range, sorted by key and then by range end. Each range appears once, however often it is
-/// granted.
+/// The access (read, write or both) that a role has to each key range, sorted by key and then by range end. Each range
+/// appears once, however often it is granted.
 type Permissions = OrdMap<RawRange, PermissionKind>;
 
-/// A write to one row of a role: the row's name and its permissions, or `None` to delete the row.
+/// A write to one of the database rows that store a role: the row's name and its permissions, or `None` to delete the
+/// row.
 pub(super) type RoleRowWrite = (RoleName, Option<Vec<Permission>>);
 
-/// A role's permissions, with their division into stored pages.
+/// A role's permissions, and how they are split over database rows if the role is large.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct Role {
     permissions: Permissions,
-    /// A copy of the permissions, grouped by page. Empty if the role fits into one row.
+    /// A copy of the permissions, grouped by the number of the page (database row) that stores them. Empty if the role
+    /// fits into one row.
     pages: OrdMap<u8, Permissions>,
 }
 
@@ -42,8 +45,8 @@ impl Role {
         to_permission_list(&self.permissions)
     }
 
-    /// Sets the permission on `range`, or removes it if `kind` is `None`. Returns the previous kind and the rows to
-    /// write for the role `name`.
+    /// Sets the permission on `range`, or removes it if `kind` is `None`. Returns the previous permission kind, and the
+    /// database rows to write for this role, whose name is `name`.
     pub(super) fn set(
         &mut self,
         name: &RoleName,
@@ -74,7 +77,7 @@ impl Role {
         (before, writes)
     }
 
-    /// Returns all rows that store this role under `name`.
+    /// Returns all database rows that store this role, whose name is `name`.
     pub(super) fn rows(&self, name: &RoleName) -> impl Iterator<Item = RoleRowWrite> {
         let page = |(page, permissions): (&u8, &Permissions)| {
             (
@@ -85,14 +88,15 @@ impl Role {
         self.first_row(name).chain(self.pages.iter().map(page))
     }
 
-    /// Returns the writes that delete all rows of the role `name`.
+    /// Returns the writes that delete all database rows of the role `name`.
     pub(super) fn removal(&self, name: &RoleName) -> impl Iterator<Item = RoleRowWrite> {
         let pages = self.pages.keys().map(|page| page_row_name(name, *page));
         let rows = std::iter::once(role_row(name)).chain(pages);
         rows.map(|row| (row, None))
     }
 
-    /// Returns the role's main row. It holds all permissions, or none if they are stored in pages.
+    /// Returns the role's main database row. For a small role it holds all permissions. For a large role it is empty,
+    /// and further rows hold them.
     fn first_row(&self, name: &RoleName) -> impl Iterator<Item = RoleRowWrite> + use<> {
         let permissions = if self.pages.is_empty() {
             self.permissions()
@@ -103,7 +107,7 @@ impl Role {
     }
 }
 
-/// Returns the permissions of the role `name`, collected from all of its rows.
+/// Returns the permissions of the role `name`, collected from all database rows of that role.
 #[cfg(test)]
 pub(in crate::state) fn permissions_of(
     rows: &BTreeMap<RoleName, Vec<Permission>>,
@@ -151,7 +155,8 @@ fn to_permission_list(permissions: &Permissions) -> Vec<Permission> {
     permissions.iter().map(permission).collect()
 }
 
-/// Returns the page that stores `range`. It depends only on the range, so a change affects a single page.
+/// Returns the number of the page (one of a large role's database rows) that stores the permission on `range`. It
+/// depends only on the range, so a change affects a single page.
 fn page_of(range: &RawRange) -> u8 {
     xxh3_64(&range.key).to_le_bytes()[0]
 }
@@ -166,18 +171,20 @@ pub(crate) fn merge_role_rows(
         .collect()
 }
 
-/// Returns the name of a role's main row: the role name with each zero byte doubled.
+/// Returns the name of a role's main database row. It is the role name with each zero byte doubled, so that it cannot
+/// collide with the names of a large role's further rows, which contain a single zero byte.
 pub(crate) fn role_row(name: &RoleName) -> RoleName {
     name.as_str().replace('\0', "\0\0").into()
 }
 
-/// Returns the name of a page's row: the name of the main row, a single zero byte, and the page number as two hex
-/// digits.
+/// Returns the name of the database row that holds one page of a large role's permissions. It consists of the name of
+/// the role's main row, a single zero byte, and the page number as two hex digits.
 fn page_row_name(name: &RoleName, page: u8) -> RoleName {
     format!("{}\0{page:02x}", role_row(name)).into()
 }
 
-/// Parses a row name into the role name and the page number, which is `None` for the main row.
+/// Parses the name of a role's database row into the role name and the page number. The page number is `None` for the
+/// role's main row.
 fn parse_row_name(row: &RoleName) -> (RoleName, Option<u8>) {
     let text = row.as_str();
     let page = text.len().checked_sub(3).and_then(|at| {

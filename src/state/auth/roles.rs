@@ -69,8 +69,8 @@ impl AuthStore {
         Ok(())
     }
 
-    /// Grants a permission to a role. If the role already has a permission on the same range, the new kind replaces it.
-    /// The auth revision is incremented even if the kind is unchanged.
+    /// Grants a permission to a role. If the role already has a permission on the same range, the new kind of access
+    /// (read, write or both) replaces the old one. The auth revision is incremented even if the kind is unchanged.
     ///
     /// # Errors
     /// Returns [`ApplyError::PermissionNotGiven`] if `permission` is `None`, [`ApplyError::InvalidAuthMgmt`] for an
@@ -97,7 +97,7 @@ impl AuthStore {
         Ok(())
     }
 
-    /// Revokes a role's permission on exactly this key and range end, regardless of its kind.
+    /// Revokes a role's permission on exactly this key and range end, whether it allows reading, writing or both.
     ///
     /// # Errors
     /// Returns [`ApplyError::RoleNotFound`] for an unknown role and [`ApplyError::PermissionNotGranted`] if the role
@@ -122,7 +122,8 @@ impl AuthStore {
         self.roles.get(name).ok_or(ApplyError::RoleNotFound)
     }
 
-    /// Sets or removes (`None`) the permission of an existing role on `range`, and returns the previous kind.
+    /// Sets or removes (`None`) the permission of an existing role on `range`. Returns the kind of access that the role
+    /// had on that range before.
     fn set_permission(
         &mut self,
         name: &RoleName,
@@ -146,7 +147,7 @@ impl AuthStore {
     }
 }
 
-/// Adds the writes of role rows to `effects`.
+/// Adds a store write to `effects` for each of the given database rows of a role.
 fn write_rows(rows: impl IntoIterator<Item = RoleRowWrite>, effects: &mut ApplyEffects) {
     let writes = rows.into_iter();
     let writes = writes.map(|(name, permissions)| Write::Role(name, permissions));

@@ -9,7 +9,8 @@ use super::AuthStore;
 use crate::planted::{Bug, planted};
 
 impl AuthStore {
-    /// Records that the tokens `keys` were refreshed at log index `index`. Tokens that no longer exist are ignored.
+    /// Records that the simple tokens with the ids in `keys` were refreshed at log index `index`, which postpones their
+    /// expiry. Tokens that no longer exist are ignored.
     pub(in crate::state) fn token_refresh(
         &mut self,
         index: u64,
@@ -24,8 +25,8 @@ impl AuthStore {
         }
     }
 
-    /// Expires the tokens in `due`. A token is kept if its refresh count differs from the listed one, which means that
-    /// it was used after the expiry was proposed.
+    /// Expires the tokens in `due`, each of which is listed with its refresh count as the proposer saw it. A token
+    /// whose count has changed is kept, because it was used after the expiry was proposed.
     pub(in crate::state) fn token_expire(
         &mut self,
         due: &[(TokenKey, u64)],
@@ -42,8 +43,8 @@ impl AuthStore {
         }
     }
 
-    /// Returns the tokens that were last refreshed at or before log index `index`, least recently refreshed first. Each
-    /// comes with its refresh count.
+    /// Returns the tokens that have not been issued or refreshed after log index `index`, least recently refreshed
+    /// first. Each comes with the number of times it has been refreshed.
     pub(in crate::state) fn tokens_refreshed_until(
         &self,
         index: u64,
@@ -147,8 +148,9 @@ mod tests {
         }
     }
 
-    /// Refreshes token 1, applies a stale expiry of it, and logs in beyond the limit, with `bug` planted. Returns the
-    /// log indices of the remaining tokens.
+    /// With `bug` planted, refreshes the first of three tokens, applies an expiry that was proposed before that
+    /// refresh, and logs in once more than the per-user limit allows. Returns the log index at which each remaining
+    /// token was issued.
     fn surviving_tokens(bug: Option<Bug>) -> Vec<u64> {
         let mut state = three_tokens(bug);
         apply(&mut state, Op::TokenRefresh(vec![key(1)])).unwrap();

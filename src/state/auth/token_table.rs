@@ -1,6 +1,6 @@
-//! The table of live simple tokens, indexed by key, by user and by last refresh. It has no clock: tokens expire only
-//! through log entries. Log order matches time order on every member, so a member that knows when it applied an index
-//! also knows how long the tokens refreshed before that index have been idle.
+//! The table of live simple tokens, indexed by token id, by user and by last refresh. It has no clock: tokens expire
+//! only through log entries. Time is represented by log indices instead. If a member remembers when it applied an
+//! index, it knows that all tokens last refreshed before that index have been idle at least since then.
 
 use super::super::command::TokenKey;
 use super::super::name::UserName;
@@ -8,7 +8,8 @@ use super::super::record::TokenRecord;
 use imbl::{OrdMap, OrdSet};
 use std::collections::BTreeMap;
 
-/// Sort key of a token in refresh order: the log index of its last refresh or its login, and its key.
+/// Sort key that orders tokens by last use: the log index of the token's last refresh (or of its login), then the
+/// token's id.
 type RefreshOrderKey = (u64, TokenKey);
 
 /// All live simple tokens. Clones share structure.
@@ -17,7 +18,8 @@ pub(super) struct TokenTable {
     by_key: OrdMap<TokenKey, TokenRecord>,
     /// All tokens, least recently refreshed first. Derived from `by_key`.
     by_refresh: OrdSet<RefreshOrderKey>,
-    /// Each user's tokens, least recently refreshed first. Derived from `by_key`. A user without tokens has no entry.
+    /// Each user's tokens, least recently refreshed first. Derived from `by_key`. A user without tokens is absent from
+    /// the map.
     by_user: OrdMap<UserName, OrdSet<RefreshOrderKey>>,
 }
 
@@ -72,7 +74,8 @@ impl TokenTable {
         Some(self.by_user.get(user)?.get_max()?.1)
     }
 
-    /// Adds a token. Its key must be new, which holds because the key contains the log index of the login.
+    /// Adds a token under the id `key`. The id must be new, which is guaranteed because it contains the log index of
+    /// the login.
     pub(super) fn insert(&mut self, key: TokenKey, record: TokenRecord) {
         let order_key = (record.refresh_index, key);
         self.by_refresh.insert(order_key);
@@ -110,7 +113,7 @@ impl TokenTable {
         Some(record)
     }
 
-    /// Removes all tokens of `user` and returns their keys, least recently refreshed first.
+    /// Removes all tokens of `user` and returns their ids, least recently refreshed first.
     pub(super) fn remove_user(&mut self, user: &UserName) -> Vec<TokenKey> {
         let order_keys: Vec<RefreshOrderKey> =
             self.by_user.remove(user).into_iter().flatten().collect();
@@ -121,7 +124,8 @@ impl TokenTable {
         order_keys.into_iter().map(|(_, key)| key).collect()
     }
 
-    /// Planted bug: moves the tokens of `user` to `epoch`, which keeps them valid. Returns the updated records.
+    /// Planted bug: keeps the tokens of `user` valid when they should be revoked, by setting their credential epoch to
+    /// the user's new `epoch`. Returns the updated records.
     pub(super) fn planted_move_to_epoch(
         &mut self,
         user: &UserName,
@@ -138,7 +142,7 @@ impl TokenTable {
         rebound
     }
 
-    /// Removes all tokens and returns their keys in login order.
+    /// Removes all tokens and returns their ids in login order.
     pub(super) fn clear(&mut self) -> Vec<TokenKey> {
         self.by_user.clear();
         self.by_refresh.clear();

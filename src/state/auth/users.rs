@@ -71,7 +71,7 @@ impl AuthStore {
     }
 
     /// Replaces a user's password and revokes the user's tokens. A `no_password` user does not get a password, but its
-    /// epoch still advances, because the caller expects the change to invalidate older credentials.
+    /// earlier credentials are still invalidated, because the caller expects that of a password change.
     ///
     /// # Errors
     /// Returns [`ApplyError::UserNotFound`] for an unknown user.
@@ -147,7 +147,8 @@ impl AuthStore {
         self.users.get(name).ok_or(ApplyError::UserNotFound)
     }
 
-    /// Planted bug: keeps a user's tokens valid in the new `epoch` instead of revoking them.
+    /// Planted bug: keeps a user's tokens valid instead of revoking them, by setting their credential epoch to the
+    /// user's new `epoch`.
     pub(super) fn planted_keep_tokens(
         &mut self,
         name: &UserName,

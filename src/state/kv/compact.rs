@@ -1,5 +1,5 @@
-//! Applies a compaction entry, after which older revisions can no longer be read. The obsolete versions stay in the
-//! index and the store until a [`CompactionSweep`](super::CompactionSweep) removes them.
+//! Applies a compaction log entry, after which older revisions can no longer be read. The obsolete key versions stay in
+//! the index and the store until a background [`CompactionSweep`](super::CompactionSweep) removes them.
 
 use super::super::effects::ApplyEffects;
 use super::super::outcome::{ApplyError, Write};
@@ -7,8 +7,8 @@ use super::super::version::Version;
 use super::index::KvIndex;
 use crate::planted::{Bug, planted};
 
-/// Makes `revision` the oldest readable revision. As in etcd, compacting at revision 0 removes nothing and succeeds
-/// once.
+/// Makes `revision` the oldest readable revision. As in etcd, a first compaction at revision 0 succeeds and removes
+/// nothing, and a second one fails.
 ///
 /// # Errors
 /// Returns [`ApplyError::Compacted`] if `revision` is not above the compacted revision, and
@@ -50,8 +50,8 @@ mod tests {
     use crate::state::lease::Leases;
     use crate::state::{KvRecord, KvRevision};
 
-    /// Starts with a put at revision 2 and its deletion at 3, and compacts at 3 and then at 4. Returns the revisions
-    /// that remain after each compaction.
+    /// Puts a key at revision 2 and deletes it at revision 3, then compacts at 3 and at 4 under the cluster version
+    /// `cluster`. Returns the revisions that remain after each compaction.
     fn remaining_revisions(cluster: Version) -> [Vec<i64>; 2] {
         let records = [(2, false), (3, true)].map(|(main, tombstone)| {
             let record = KvRecord {

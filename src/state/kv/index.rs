@@ -12,10 +12,10 @@ use imbl::OrdMap;
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
-/// The revision at which a read sees the keys.
+/// The revision at which a read is evaluated: the latest state or a past revision.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::state) enum ReadAt {
-    /// The latest state, including the changes of the entry that is being applied.
+    /// The latest state, including the changes of the log entry that is being applied.
     Newest,
     /// The state at the end of this revision.
     Revision(i64),
@@ -34,7 +34,7 @@ impl ReadAt {
 /// Index of all versions of all keys. Clones share structure.
 #[derive(Clone, Debug)]
 pub(in crate::state) struct KvIndex {
-    /// Latest complete revision; 1 for an empty store.
+    /// Latest key-value revision whose changes have all been applied; 1 for an empty store.
     pub(in crate::state) revision: i64,
     /// Revisions below this one have been compacted. It is -1 before the first compaction.
     pub(in crate::state) compact_revision: i64,
@@ -42,15 +42,17 @@ pub(in crate::state) struct KvIndex {
     pub(in crate::state) leases: Leases,
     /// The latest version of every key, including tombstones.
     pub(super) newest: KeyTree,
-    /// All superseded versions, by key id and revision.
+    /// All key versions that a newer version has replaced, indexed by the key's numeric id and the version's revision.
     pub(super) older: OrdMap<(u64, KvRevision), SupersededVersion>,
-    /// The next unused key id.
+    /// The numeric id that the next new key gets. `older` refers to keys by these ids.
     next_key_id: u64,
-    /// Number of obsolete tombstones that have moved to `older` because their key was created again.
+    /// Number of already compacted tombstones that have moved from `newest` to `older` because their key was created
+    /// again. A running compaction sweep uses it to tell whether it must scan `older` once more.
     pub(super) moved_tombstones: u64,
 }
 
-/// Key ids are not compared, because they depend on when a member started.
+/// Compares two indexes by content. The internal numeric ids of keys are ignored, because they depend on when a member
+/// started.
 impl PartialEq for KvIndex {
     fn eq(&self, other: &KvIndex) -> bool {
         let revisions = |index: &KvIndex| (index.revision, index.compact_revision);
@@ -111,8 +113,8 @@ impl KvIndex {
         self.newest.live_count()
     }
 
-    /// Returns the records in revision order, without values. Obsolete versions are omitted, so that the result does
-    /// not depend on the progress of this member's sweep.
+    /// Returns a record for each key version, in revision order and without values. Compacted versions are omitted even
+    /// if this member has not removed them yet, so that the result is the same on all members.
     pub(in crate::state) fn records(&self) -> BTreeMap<KvRevision, KvRecord> {
         let mut records = BTreeMap::new();
         let compacted = self.compact_revision;
@@ -160,9 +162,9 @@ impl KvIndex {
         }
     }
 
-    /// Compacts the index to `revision` in one step, and returns the removed versions in revision order. For each key,
-    /// it removes the versions before the one that is current at `revision`, and that one too if it is a tombstone.
-    /// Versions newer than `last` are kept.
+    /// Compacts the index to `revision` in one step, and returns the revisions of the removed versions in order. For
+    /// each key, it removes all versions older than the one that is current at `revision`. It removes the current one
+    /// too if that is a tombstone. A version written after revision `last` is never removed.
     pub(in crate::state) fn compact_in_one_step(
         &mut self,
         revision: i64,
@@ -198,7 +200,8 @@ impl KvIndex {
         latest.version.live(latest.at)
     }
 
-    /// Calls `visit` in key order for each key of `range` that exists at `read`, until `visit` breaks.
+    /// Calls `visit`, in key order, for each key of `range` that exists at the revision `read`. Stops early if `visit`
+    /// returns `Break`.
     pub(in crate::state) fn visit(
         &self,
         range: &RawRange,
@@ -223,8 +226,8 @@ impl KvIndex {
         self.newest.visit(&interval, see);
     }
 
-    /// Counts the keys of `range` that exist at `read`. Subtrees that have not changed since that revision are counted
-    /// without a scan.
+    /// Counts the keys of `range` that exist at the revision `read`. Subtrees that have not changed since that revision
+    /// are counted without a scan.
     pub(in crate::state) fn count(&self, range: &RawRange, read: ReadAt) -> usize {
         let interval = range.interval();
         if interval.is_empty() {
@@ -234,7 +237,8 @@ impl KvIndex {
         self.newest.count(&interval, read.last(), &was_alive)
     }
 
-    /// Returns the version of a key that is visible at `read`, or `None` if the key did not exist then.
+    /// Returns the version of a key that is visible at the revision `read`, or `None` if the key did not exist then.
+    /// `latest` is the key's latest version.
     fn alive_at(&self, latest: &LatestVersion, read: ReadAt) -> Option<KeyMeta> {
         let last = read.last();
         if latest.at.main <= last {
@@ -246,7 +250,8 @@ impl KvIndex {
     }
 }
 
-/// Returns the range of `older` that holds the versions of the key `id` up to `revision`.
+/// Returns the bounds for a lookup in `KvIndex::older` that select the versions of the key with id `id`, up to and
+/// including `revision`.
 fn versions_until(id: u64, revision: i64) -> std::ops::RangeInclusive<(u64, KvRevision)> {
     let first = KvRevision {
         main: i64::MIN,

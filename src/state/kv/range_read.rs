@@ -10,7 +10,7 @@ use bytes::Bytes;
 use std::cmp::Ordering;
 use std::ops::ControlFlow;
 
-/// Reads a range outside a write transaction, so that it sees only complete revisions.
+/// Executes a standalone range read, outside any write transaction. It sees only revisions that are completely applied.
 ///
 /// # Errors
 /// Returns [`ApplyError::FutureRevision`] or [`ApplyError::Compacted`] for an unavailable revision, and
@@ -35,9 +35,9 @@ pub(in crate::state) fn read_range(
     }
 }
 
-/// Checks that the revision of a read inside a transaction exists and has not been compacted. Inside a transaction, a
-/// negative revision is taken literally and fails after the first compaction. A standalone read treats it as the latest
-/// revision (etcd's `server/etcdserver/txn/txn.go`, `checkRange`).
+/// Checks that the revision of a read inside a transaction exists and has not been compacted. A negative revision
+/// counts as a very old one here, so it fails once there has been a compaction. In a standalone read, by contrast, a
+/// negative revision means the latest. etcd does the same (`checkRange` in `server/etcdserver/txn/txn.go`).
 pub(super) fn check_revision(kv: &KvIndex, range: &Range) -> Result<(), ApplyError> {
     match range.revision {
         0 => Ok(()),
@@ -56,7 +56,7 @@ pub(super) fn read_at(range: &Range) -> ReadAt {
     }
 }
 
-/// Executes `range` at `read`. The caller must have checked the revision.
+/// Executes the range request at the revision `read`. The caller must have checked that this revision is available.
 pub(super) fn select(
     kv: &KvIndex,
     range: &Range,
@@ -194,8 +194,8 @@ mod tests {
         }
     }
 
-    /// Returns a state in which `a` was put at revisions 2 and 4 and which was compacted at 3. The version from
-    /// revision 2 is kept because it was current at 3.
+    /// Returns a state in which the key `a` was put at revisions 2 and 4, and the history was then compacted at 3. The
+    /// version from revision 2 is kept because it was current at 3.
     fn compacted() -> State {
         let record = |version| KvRecord {
             key: "a".into(),

@@ -1,4 +1,5 @@
-//! Removes the versions that a compaction has made obsolete from the index, in bounded steps between log entries.
+//! The compaction sweep: an incremental scan that removes the key versions that a compaction has made obsolete from the
+//! index. It runs in bounded steps between log entries.
 //!
 //! A sweep changes nothing that a read, a watch or a hash can observe, so every member runs it at its own pace. The
 //! versions of a key are removed oldest first, because removing a tombstone first would resurrect the version before
@@ -8,23 +9,25 @@ use super::index::KvIndex;
 use crate::state::record::KvRevision;
 use std::ops::{Bound, ControlFlow};
 
-/// Progress of one pass that removes compacted versions from the index.
+/// Progress of an incremental scan (a sweep) that removes compacted key versions from the index.
 #[derive(Debug)]
 pub(crate) struct CompactionSweep {
-    /// Compacted revision that this sweep was started for. A later compaction needs another sweep.
+    /// The compaction revision whose obsolete key versions this sweep removes. A later compaction needs another sweep.
     revision: i64,
-    /// Value of [`KvIndex::moved_tombstones`] when the sweep started.
+    /// Value of [`KvIndex::moved_tombstones`] when the sweep started. If it has changed by the end, the superseded key
+    /// versions must be scanned again.
     moved_tombstones: u64,
     position: SweepPosition,
 }
 
 #[derive(Debug)]
 enum SweepPosition {
-    /// Scanning the superseded versions, from this one on.
+    /// Scanning the superseded key versions. Holds the position at which to resume.
     Older(Bound<(u64, KvRevision)>),
-    /// Scanning the latest versions, from this key on.
+    /// Scanning the latest version of each key, for obsolete tombstones. Holds the key at which to resume.
     Newest(Vec<u8>),
-    /// Scanning the superseded versions again, for tombstones that moved there after the first scan had passed.
+    /// Scanning the superseded key versions a second time, for tombstones that were superseded after the first scan
+    /// because their key was created again. Holds the position at which to resume.
     Moved(Bound<(u64, KvRevision)>),
     Done,
 }
@@ -38,7 +41,7 @@ impl CompactionSweep {
         }
     }
 
-    /// Returns the compacted revision that this sweep was started for.
+    /// Returns the compaction revision whose obsolete key versions this sweep removes.
     pub(crate) fn revision(&self) -> i64 {
         self.revision
     }
@@ -48,7 +51,8 @@ impl CompactionSweep {
         matches!(self.position, SweepPosition::Done)
     }
 
-    /// Examines at most `budget` versions, decrementing it for each, and returns the versions that were removed.
+    /// Continues the removal of compacted key versions. Examines at most `budget` versions and subtracts their number
+    /// from `budget`. Returns the revisions of the removed versions.
     pub(in crate::state) fn step(
         &mut self,
         index: &mut KvIndex,
@@ -78,7 +82,8 @@ impl CompactionSweep {
         removed
     }
 
-    /// Sweeps the superseded versions. Returns the position at which to resume, or `None` when the scan is complete.
+    /// Removes obsolete superseded key versions, starting at `from`, until `budget` runs out. Returns the position at
+    /// which to resume, or `None` when the scan is complete.
     fn sweep_older(
         &self,
         index: &mut KvIndex,
@@ -105,7 +110,8 @@ impl CompactionSweep {
         next
     }
 
-    /// Sweeps the latest versions. Returns the key at which to resume, or `None` when the scan is complete.
+    /// Removes keys whose latest version is an obsolete tombstone, starting at `from`, until `budget` runs out. Returns
+    /// the key at which to resume, or `None` when the scan is complete.
     fn sweep_newest(
         &self,
         index: &mut KvIndex,

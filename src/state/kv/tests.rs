@@ -30,7 +30,8 @@ impl IndexModel {
         }
     }
 
-    /// Returns a random key. Some keys are long, so that leaves are also split because of their size in bytes.
+    /// Returns a random key. Some keys are long, so that the tests also split leaves that exceed the byte limit rather
+    /// than the key count limit.
     fn key(&mut self) -> Bytes {
         let number = self.random.random_range(0..KEYS);
         let length = if number.is_multiple_of(97) { 2_000 } else { 6 };

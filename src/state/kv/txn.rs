@@ -1,7 +1,7 @@
 //! Executes puts, deletions and transactions that have passed the permission check. As in etcd
-//! (`server/etcdserver/txn/txn.go`), a transaction is validated completely before its first change: all comparisons,
-//! including nested ones, and all preconditions see the keys as they were before it. A transaction is therefore never
-//! rejected halfway.
+//! (`server/etcdserver/txn/txn.go`), a transaction is validated completely before its first change. All comparisons,
+//! including nested ones, and all preconditions are evaluated on the keys as they were before the transaction. A
+//! transaction is therefore never rejected halfway.
 
 use super::super::command::{DeleteRange, Put, Range, Txn, TxnOp};
 use super::super::effects::ApplyEffects;
@@ -14,7 +14,7 @@ use super::writer::KvWriter;
 use crate::planted::{Bug, planted};
 use bytes::Bytes;
 
-/// Writes one key, and returns the previous pair if it was requested.
+/// Writes one key, and returns the previous key-value pair if it was requested.
 ///
 /// # Errors
 /// Returns [`ApplyError::LeaseNotFound`] or [`ApplyError::KeyNotFound`], checked in this order, and
@@ -72,9 +72,9 @@ pub(in crate::state) fn delete_range(
 /// Runs a transaction that may write.
 ///
 /// # Errors
-/// Checks the operations that would run, and returns [`ApplyError::KeyNotFound`] or [`ApplyError::LeaseNotFound`] for a
-/// put first, then [`ApplyError::FutureRevision`] or [`ApplyError::Compacted`] for a read. Returns [`ReadError::Value`]
-/// if the store fails.
+/// Fails if an operation of the chosen branch is invalid. Puts are checked first and can fail with
+/// [`ApplyError::KeyNotFound`] or [`ApplyError::LeaseNotFound`]. Reads are checked next and can fail with
+/// [`ApplyError::FutureRevision`] or [`ApplyError::Compacted`]. Returns [`ReadError::Value`] if the store fails.
 pub(in crate::state) fn write_txn(
     kv: &mut KvIndex,
     txn: Txn,

@@ -66,7 +66,7 @@ impl KeyVersion {
 /// The latest version of a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct LatestVersion {
-    /// Id of the key, unique within this member's index. The key's superseded versions are indexed by it.
+    /// Numeric id of the key, unique within this member's index. The key's older versions are looked up by this id.
     pub(super) id: u64,
     pub(super) at: KvRevision,
     pub(super) version: KeyVersion,

@@ -1,5 +1,5 @@
-//! Writes the changes of one entry under a single new main revision. It numbers the changes, adds them to the index,
-//! and serves reads of the entry's own writes, which are not in the store yet.
+//! Writes the key changes of one log entry under a single new main revision. It assigns sub-revisions to the changes,
+//! adds them to the index, and lets the entry read its own writes, which are not in the store yet.
 
 use super::super::command::{DeleteRange, Put, Range};
 use super::super::effects::ApplyEffects;
@@ -13,19 +13,19 @@ use crate::planted::{Bug, planted};
 use bytes::Bytes;
 use std::ops::ControlFlow;
 
-/// Applies the key changes of one entry to the index.
+/// Applies the key changes of one log entry to the index.
 pub(super) struct KvWriter<'a> {
     kv: &'a mut KvIndex,
     effects: &'a mut ApplyEffects,
     values: PendingValues<'a>,
 }
 
-/// Values as seen during an entry: the stored values plus the entry's own writes.
+/// Source of values while a log entry is being applied: the stored values plus those that the entry has written so far.
 struct PendingValues<'a> {
     stored: &'a dyn Values,
-    /// Main revision that the entry creates.
+    /// Main revision that the current log entry creates.
     main: i64,
-    /// Values that the entry has written so far, indexed by sub-revision.
+    /// Values that the current log entry has written so far, indexed by sub-revision.
     written: Vec<Bytes>,
 }
 
@@ -69,13 +69,15 @@ impl<'a> KvWriter<'a> {
         }
     }
 
-    /// Reads a range during the entry. The read sees the entry's own changes unless it requests an older revision.
+    /// Reads a range as part of the log entry that is being applied. The read sees that entry's own changes unless it
+    /// requests an older revision.
     pub(super) fn range(&self, range: &Range) -> Result<RangeResult, ValueError> {
         select(self.kv, range, read_at(range), &self.values)
     }
 
-    /// Writes one key. With `ignore_value` or `ignore_lease`, the key existed before the entry. If the entry itself has
-    /// deleted it since, the kept value or lease is empty.
+    /// Writes one key. With `ignore_value` or `ignore_lease`, the caller has checked that the key existed before this
+    /// transaction. If the transaction itself has deleted the key since, the put writes an empty value or no lease,
+    /// respectively.
     pub(super) fn put(&mut self, put: Put) -> Result<Option<KeyValue>, ValueError> {
         let Put {
             key,

@@ -1,5 +1,5 @@
 //! Rejects requests while an alarm is active. The permission check runs first, so that unauthorised callers learn
-//! nothing about alarms. etcd's appliers do the same (`server/etcdserver/apply`).
+//! nothing about alarms. etcd checks in the same order (`server/etcdserver/apply`).
 
 use crate::state::State;
 use crate::state::command::{Alarm, Op, Txn, TxnOp};
@@ -43,7 +43,7 @@ fn contains_put(txn: &Txn) -> bool {
 }
 
 impl State {
-    /// Checks that no corruption alarm is active, which would block reads.
+    /// Checks that no corruption alarm is active. Reads are rejected during such an alarm.
     ///
     /// # Errors
     /// Returns [`ApplyError::Corrupt`] if any member has a corruption alarm.

@@ -157,7 +157,7 @@ impl MemberTable {
         Ok(())
     }
 
-    /// Raises or clears an alarm. As in etcd, the id need not belong to a member.
+    /// Raises or clears an alarm. As in etcd, an alarm can be raised for an id that no member has.
     fn alarm(&mut self, change: AlarmChange, effects: &mut ApplyEffects) {
         let AlarmChange { id, alarm, active } = change;
         let non_member = MemberRecord {
@@ -190,7 +190,8 @@ impl MemberTable {
         self.get(id).cloned().ok_or(ApplyError::MemberNotFound)
     }
 
-    /// Returns the number of started voters and the total number of voters, both excluding the member `without`.
+    /// Returns the number of voters that have started at least once, and the total number of voters. Both exclude the
+    /// member `without`.
     fn count_started_and_voters(&self, without: Option<u64>) -> (usize, usize) {
         let voters = self
             .present()
@@ -219,7 +220,7 @@ impl MemberTable {
     }
 }
 
-/// Checks that the started voters form a quorum on their own.
+/// Checks that the `started` voters (those that have started at least once) are a majority of all `voters`.
 fn check_quorum(started: usize, voters: usize) -> Result<(), ApplyError> {
     if started > voters / 2 {
         Ok(())

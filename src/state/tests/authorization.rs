@@ -7,11 +7,11 @@ use proptest::prelude::*;
 use proptest::sample::select;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Number of random sets of grants. Each is checked against every test range, which gives more than 100,000 checks per
-/// kind of request.
+/// Number of random permission sets that the test generates. Each is checked against every test range, which gives more
+/// than 100,000 checks per kind of request.
 const GRANTS: u32 = 256;
 
-/// A bit set of probe keys: bit n stands for the n-th probe.
+/// A set of sample keys as a bit mask: bit n stands for the n-th key that `probes` returns.
 type ProbeSet = u128;
 
 fn keys_of(range: &RawRange, probes: &[Bytes]) -> ProbeSet {
@@ -20,7 +20,8 @@ fn keys_of(range: &RawRange, probes: &[Bytes]) -> ProbeSet {
         .fold(0, |keys, (at, _)| keys | 1 << at)
 }
 
-/// Returns a state with auth enabled in which `holder` holds all of `roles`. The user `alice` always exists.
+/// Returns a state with auth enabled in which the user named `holder` has all of `roles`. The user `alice` always
+/// exists.
 fn state(roles: BTreeMap<RoleName, Vec<Permission>>, holder: &str) -> State {
     let user = UserRecord {
         roles: roles.keys().cloned().collect::<BTreeSet<_>>(),
@@ -61,8 +62,8 @@ fn compare(range: &RawRange) -> Compare {
     }
 }
 
-/// Returns every kind of request on `range`, each with whether it needs read permission and whether it needs write
-/// permission.
+/// Returns one request of every kind on `range`, as tuples of the request, whether it needs read permission, and
+/// whether it needs write permission.
 fn requests(range: &RawRange) -> Vec<(Op, bool, bool)> {
     let on_success = |op: TxnOp| Txn {
         success: vec![op],

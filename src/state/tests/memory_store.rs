@@ -1,5 +1,5 @@
-//! An in-memory store for tests. It applies the writes of entries as the real store does, and serves values from them.
-//! After a log, it holds what a member would find on its disk.
+//! An in-memory store for tests. It applies the writes of log entries as the real store does, and serves values from
+//! them. After a sequence of entries, it holds what a member would find on its disk.
 
 use crate::state::{AppliedEntry, Image, KvRevision, Meta, ValueError, Values, Write};
 #[cfg(simulated)]
@@ -14,7 +14,7 @@ pub(in crate::state) struct MemoryStore {
 }
 
 impl MemoryStore {
-    /// Creates a store that contains `image` and no values.
+    /// Creates a store that holds the state records in `image`, but no values of keys.
     pub(in crate::state) fn from_image(image: Image) -> MemoryStore {
         MemoryStore {
             image,
@@ -22,7 +22,7 @@ impl MemoryStore {
         }
     }
 
-    /// Stores the writes of an applied entry and the metadata after it.
+    /// Stores the writes of an applied log entry, together with the state's metadata after that entry.
     pub(in crate::state) fn commit(&mut self, applied: &AppliedEntry, meta: Meta) {
         assert_eq!(meta.applied_index, applied.index);
         for write in applied.writes.clone() {
@@ -67,7 +67,7 @@ impl Values for MemoryStore {
     }
 }
 
-/// Applies `op` with the cluster itself as the caller, which passes every permission check.
+/// Applies `op` with the internal caller (`Caller::INTERNAL`), which passes every permission check.
 #[cfg(simulated)]
 pub(in crate::state) fn apply_as_cluster(
     state: &mut State,

@@ -1,4 +1,5 @@
-//! Tests of the state machine, using an in-memory store, transcripts, random logs and random permissions.
+//! Tests of the state machine. They use an in-memory store, text files of commands with expected results (transcripts),
+//! random logs and random permissions.
 
 mod authorization;
 pub(super) mod memory_store;

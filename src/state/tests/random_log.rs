@@ -1,6 +1,6 @@
 //! Property tests of invariants that must hold for any sequence of log entries, even a meaningless one. There are only
-//! three users, three roles and five keys, so that entries interact. About half of the entries come from the cluster
-//! itself, so that enough of them pass the permission check.
+//! three users, three roles and five keys, so that entries interact. About half of the entries use the internal caller,
+//! which passes every permission check, so that enough of them take effect.
 
 use super::memory_store::MemoryStore;
 use crate::state::auth::permissions_of;
@@ -14,16 +14,18 @@ use std::collections::BTreeMap;
 const KEYS: [&[u8]; 5] = [b"\0", b"a", b"a\0", b"b", b"\xff"];
 const ENDS: [&[u8]; 6] = [b"", b"\0", b"a\0", b"b", b"b\0", b"\xff"];
 
-/// Describes the caller of a generated entry relative to the current state, so that it is usable in any state.
+/// Recipe for the caller of a generated log entry. Revisions and tokens are given relative to the current state, so
+/// that the recipe works in any state.
 #[derive(Clone, Debug)]
 enum CallerSpec {
     Internal,
     Anonymous,
-    /// A user with a certificate, resolved this many auth revisions ago.
+    /// A user with a client certificate. The number is how many auth revisions ago the member looked the user up.
     Certificate(UserName, u64),
-    /// A user with a JWT whose claim is this many auth revisions old.
+    /// A user with a JWT. The number is how far the JWT's auth revision lags behind the current one.
     Jwt(UserName, u64),
-    /// The owner of a previously issued simple token, or an anonymous caller if none has been issued.
+    /// A caller that presents a previously issued simple token, which the number selects. The caller is anonymous if no
+    /// token has been issued.
     Token(usize),
 }
 
@@ -31,12 +33,13 @@ enum CallerSpec {
 #[derive(Clone, Debug)]
 enum LogStep {
     Request(CallerSpec, Op),
-    /// A login. The number is subtracted from the user's current epoch, to simulate a stale password comparison.
+    /// A login. A non-zero number simulates a login whose password was checked against outdated credentials: it is
+    /// subtracted from the user's current credential epoch.
     Login(UserName, u64, TokenKind, TokenLimits),
-    /// A refresh of some previously issued tokens.
+    /// A refresh of previously issued tokens, which the numbers select.
     Refresh(CallerSpec, Vec<usize>),
-    /// An expiry of some previously issued tokens. Each number is subtracted from the token's refresh count, to
-    /// simulate a stale expiry.
+    /// An expiry of previously issued tokens. In each pair, the first number selects a token. The second is subtracted
+    /// from that token's refresh count, to simulate an expiry that was proposed before the latest refresh.
     Expire(CallerSpec, Vec<(usize, u64)>),
     /// An empty raft entry.
     Empty,
@@ -341,8 +344,8 @@ fn root_grant() -> Op {
     Op::UserGrantRole(ROOT.into(), ROOT.into())
 }
 
-/// Whether the stored records give `user` the `wanted` access to `key`. This is a reference implementation without
-/// intervals or caches.
+/// Whether the stored user and role records give `user` the `wanted` access to `key`. This is a simple reference
+/// implementation, which uses neither merged intervals nor the permission cache.
 fn records_allow(image: &Image, user: &UserName, key: &[u8], wanted: PermissionKind) -> bool {
     let Some(user) = image.users.get(user) else {
         return false;

@@ -4,8 +4,8 @@
 use crate::state::RawRange;
 use bytes::Bytes;
 
-/// Returns every key of one or two letters from `\x00 a b \xff`. Range ends come from the same keys, so these keys hit
-/// every boundary between ranges.
+/// Returns every key of one or two bytes over the alphabet `\x00 a b \xff`. The test ranges start and end at these same
+/// keys, so every range boundary is among them.
 fn keys() -> Vec<Bytes> {
     let letters = [0u8, b'a', b'b', 0xff];
     let mut keys: Vec<Vec<u8>> = letters.iter().map(|letter| vec![*letter]).collect();
@@ -31,8 +31,8 @@ pub(in crate::state) fn raw_ranges() -> Vec<RawRange> {
         .collect()
 }
 
-/// Returns keys that are sufficient to tell any two test ranges apart: membership in a range is constant between
-/// neighbouring probes. Probes of three letters reach past every range end of two letters.
+/// Returns sample keys that are enough to tell any two test ranges apart: no range boundary lies between two
+/// neighbouring samples. They include keys of three bytes, which lie just above the range ends of two bytes.
 pub(in crate::state) fn probes() -> Vec<Bytes> {
     let mut probes = keys();
     for key in keys() {

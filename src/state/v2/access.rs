@@ -21,8 +21,8 @@ pub(super) enum V2KeyAccess<'a> {
 pub(super) enum AccessLevel {
     /// No access.
     Nothing,
-    /// Access only if the path is not a key with a value. The pattern covers the contents of the requested directory,
-    /// but not a key of the same name.
+    /// Access only if the path is a directory or does not exist. A pattern such as `/a/*` gives this level for `/a/`:
+    /// it covers the directory's contents, but not a key named `/a`.
     Directory,
     /// Access whether the path is a key or a directory.
     Anything,
@@ -50,8 +50,8 @@ impl V2KeyAccess<'_> {
     }
 }
 
-/// Returns the access that one pattern gives to `scope`. A trailing `*` matches any text, and recursive access requires
-/// one.
+/// Returns the access that one of a role's key patterns gives to the keys in `scope`. A trailing `*` in the pattern
+/// matches any text. Only a pattern with a trailing `*` allows a recursive request.
 fn pattern_level(pattern: &str, scope: &Scope) -> AccessLevel {
     let path = scope.path.as_bytes();
     let (prefix, has_star) = match pattern.strip_suffix('*') {
@@ -124,8 +124,9 @@ impl V2AuthStore {
     }
 }
 
-/// The roles of a v2 caller, before their patterns have been looked up. With `--v2-auth=receiver`, the receiving member
-/// resolves the roles and checks their patterns in separate steps, each on its latest state, as etcd does.
+/// The names of a v2 caller's roles, without their key patterns. With `--v2-auth=receiver`, the receiving member first
+/// looks up these names and later checks the roles' patterns. As in etcd, each of the two steps uses the member's
+/// latest state at that moment.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum CallerRoles {
     /// The caller may access all keys, because it is an admin or auth is disabled.
@@ -154,7 +155,7 @@ impl V2 {
         })
     }
 
-    /// Whether the given roles allow reading `scope`.
+    /// Whether the given roles allow reading the v2 keys in `scope`.
     pub fn lets_read(&self, caller_roles: &CallerRoles, scope: &Scope) -> bool {
         self.may_read(&self.access_of(caller_roles), scope)
     }

@@ -1,5 +1,5 @@
-//! Users, roles and the auth flag of the v2 API, and the planning of changes to them. Planning changes no state, so it
-//! can run either at apply or on the member that receives the request.
+//! Users, roles and the auth flag of the v2 API. A change to them is first planned: it is validated and its writes are
+//! computed. Planning changes no state, so it can run either at apply or on the member that receives the request.
 
 use super::command::{AuthChange, AuthWrite, RecordChange, RoleChange, UserChange, UserWrite};
 use super::error::AuthError;
@@ -34,11 +34,11 @@ pub enum AuthChangeResponse {
     Done,
     /// The user's name and roles after the change, and whether the user is reported as newly created.
     User(UserName, Option<Vec<RoleName>>, bool),
-    /// The role's name and patterns after the change, and whether the role was newly created.
+    /// The role's name and key patterns after the change, and whether the role was newly created.
     Role(RoleName, Role, bool),
 }
 
-/// Returns the patterns that are reported for the built-in role `root`, which allows everything.
+/// Returns the key patterns that are reported for the built-in role `root`, which allows everything.
 pub(super) fn root_role() -> Role {
     let all = || Some(vec!["/*".to_owned()]);
     Role {
@@ -206,7 +206,7 @@ impl V2AuthStore {
     }
 }
 
-/// Returns `role` with the patterns of `grant` added and those of `revoke` removed.
+/// Returns `role` with the key patterns of `grant` added and those of `revoke` removed.
 fn apply_role_change(
     role: &Role,
     grant: Option<&Role>,

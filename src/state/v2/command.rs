@@ -20,22 +20,24 @@ pub struct Command {
 pub enum Caller {
     /// An anonymous caller, which gets the permissions of the role `guest`.
     Guest,
-    /// A user whose password was verified, with the v2 index at which that password was set.
+    /// A user whose password was verified. The number is the v2 index at which that password was set, so that apply can
+    /// detect a password change in between.
     User(UserName, u64),
     /// The common name (CN) of a client certificate. The caller is a guest if there is no such user.
     Certificate(UserName),
     /// A caller whose password was not verified, because auth was disabled on the receiving member.
     Unverified,
-    /// A caller that the receiving member has already authorised (`--v2-auth=receiver`).
+    /// A caller whose permissions the receiving member has already checked (`--v2-auth=receiver`), so that apply skips
+    /// the check.
     Decided,
 }
 
-/// The point at which requests of the v2 API are authorised.
+/// Setting that selects where the permissions of v2 API requests are checked (`--v2-auth`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum V2Auth {
-    /// At the request's position in the log, as for the v3 API.
+    /// Permissions are checked when the request's log entry is applied, as for the v3 API.
     Apply,
-    /// On the member that receives the request, against its local state, as in etcd.
+    /// Permissions are checked on the member that receives the request, against its local state, as in etcd.
     Receiver,
 }
 
@@ -44,25 +46,25 @@ pub enum V2Auth {
 pub enum Op {
     /// Creates, updates or deletes one key or directory.
     Write(KeyWrite),
-    /// Deletes all nodes that have expired by this time, in nanoseconds since the Unix epoch. Only the cluster may
-    /// propose this.
+    /// Deletes all v2 keys and directories that have expired by this time, in nanoseconds since the Unix epoch. Clients
+    /// cannot request this operation.
     Expire(i64),
     /// Changes users, roles or the auth flag.
     Change(AuthChange),
-    /// Applies the writes of an auth change that the receiving member has planned. As in etcd, they overwrite any
-    /// change made since the planning.
+    /// Applies user and role writes that the receiving member computed in advance from its local state
+    /// (`--v2-auth=receiver`). As in etcd, they overwrite any change that was applied in between.
     Store(Vec<AuthWrite>),
 }
 
 /// The HTTP method of a v2 write.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Method {
-    /// Writes the node at the given path.
+    /// Writes the key or directory at the given path.
     #[default]
     Put,
-    /// Creates a node in the given directory, with a generated name that sorts after all earlier ones.
+    /// Creates a key or directory inside the given directory, with a generated name that sorts after all earlier ones.
     Post,
-    /// Deletes the node.
+    /// Deletes the key or directory at the given path.
     Delete,
 }
 
@@ -77,11 +79,11 @@ pub struct KeyWrite {
     pub slash: bool,
     /// The new value.
     pub value: Bytes,
-    /// Whether the node is a directory.
+    /// Whether the write is for a directory rather than a key.
     pub directory: bool,
     /// Whether a deletion also removes all descendants.
     pub recursive: bool,
-    /// Expiry time of the node, in nanoseconds since the Unix epoch.
+    /// Expiry time of the key or directory, in nanoseconds since the Unix epoch.
     pub expires: Option<i64>,
     /// Whether to update only the expiry time, keeping the value and not notifying watchers.
     pub refresh: bool,
@@ -131,7 +133,7 @@ impl KeyWrite {
 /// Preconditions of a v2 write.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Conditions {
-    /// Whether the node must exist (`prevExist`); `None` allows either.
+    /// Whether the key or directory must already exist (`prevExist`); `None` allows either.
     pub exists: Option<bool>,
     /// Required current value (`prevValue`); empty allows any.
     pub value: Bytes,
@@ -140,7 +142,7 @@ pub struct Conditions {
 }
 
 impl Conditions {
-    /// Whether the conditions compare the node's value or index.
+    /// Whether the conditions include a required previous value (`prevValue`) or index (`prevIndex`).
     fn has_comparison(&self) -> bool {
         !self.value.is_empty() || self.index != 0
     }
@@ -157,7 +159,7 @@ pub enum AuthChange {
     PutUser(UserChange),
     /// Deletes a user.
     DeleteUser(UserName),
-    /// Creates a role, or changes a role's patterns.
+    /// Creates a role, or changes a role's key patterns.
     PutRole(RoleChange),
     /// Deletes a role. Users that hold it keep its name in their list of roles.
     DeleteRole(RoleName),
@@ -170,8 +172,8 @@ pub struct UserChange {
     pub name: UserName,
     /// Hash of the new password, if the request sets one.
     pub password: Option<PasswordHash>,
-    /// Initial roles of a new user. `None` means that the request omitted them, which responses distinguish from an
-    /// empty list.
+    /// Initial roles of a new user. `None` means that the request omitted the field. This is kept apart from an empty
+    /// list because responses show the difference.
     pub roles: Option<Vec<RoleName>>,
     /// Roles to grant to the user.
     pub grant: Vec<RoleName>,
@@ -179,23 +181,23 @@ pub struct UserChange {
     pub revoke: Vec<RoleName>,
 }
 
-/// Request to create a v2 role, or to change a role's patterns.
+/// Request to create a v2 role, or to change the key patterns that a role may read and write.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RoleChange {
     /// Name of the role.
     pub name: RoleName,
-    /// Initial patterns of a new role.
+    /// Initial read and write key patterns of a new role.
     pub patterns: Role,
-    /// Patterns to add to the role.
+    /// Key patterns to add to the role.
     pub grant: Option<Role>,
-    /// Patterns to remove from the role, after the additions.
+    /// Key patterns to remove from the role, after the additions.
     pub revoke: Option<Role>,
 }
 
 /// One write that results from a v2 auth change.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum AuthWrite {
-    /// Sets the auth flag.
+    /// Enables or disables v2 auth.
     Enabled(bool),
     /// Creates, updates or deletes a user.
     User(UserName, RecordChange<UserWrite>),

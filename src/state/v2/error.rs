@@ -1,5 +1,5 @@
 //! Errors of the v2 state machine. `api/http/v2` maps each to its error code, text and HTTP status. The `Display` texts
-//! are hashed into the digest, so they must not change.
+//! must not change, because they are part of the state hash that members compare to detect divergence.
 
 use crate::state::name::{RoleName, UserName};
 
@@ -9,8 +9,8 @@ pub enum V2Rejection {
     /// The caller lacks a required permission.
     #[error("Insufficient credentials")]
     Denied,
-    /// The user's password or the auth flag has changed since the credentials were checked. The request was not
-    /// executed, and must be retried with a new check.
+    /// The caller's password must be verified again: the password has changed, or auth was enabled, since the receiving
+    /// member checked the request. The request was not executed and must be retried.
     #[error("the credentials have to be looked at again")]
     Again,
     /// The operation on a key or directory failed.
@@ -36,21 +36,21 @@ pub struct KeyError {
 /// The kind of error in an operation on a v2 key or directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum KeyErrorKind {
-    /// The node does not exist.
+    /// The key or directory does not exist.
     NotFound,
-    /// The node's value or index does not match the condition.
+    /// The key's current value or modified index does not match `prevValue` or `prevIndex`.
     CompareFailed,
-    /// The node is a directory, but a key is required.
+    /// The path is a directory, but a key is required.
     NotAFile,
-    /// The node is a key, but a directory is required.
+    /// The path is a key, but a directory is required.
     NotADirectory,
-    /// The node already exists.
+    /// The key or directory already exists.
     Exists,
     /// The root directory cannot be changed.
     RootIsReadOnly,
     /// The directory is not empty.
     NotEmpty,
-    /// The requested index has been evicted from the event history.
+    /// A watch asked for events from an index that has already been evicted from the event history.
     Cleared,
 }
 
@@ -105,13 +105,13 @@ pub enum AuthError {
     /// The request would not change the role.
     #[error("Role not updated. Use grant/revoke to update the role.")]
     RoleUnchanged,
-    /// The role already has the read pattern to grant.
+    /// The read permission to grant is a key pattern that the role already has.
     #[error("Granting duplicate read permission {0}")]
     ReadIsGranted(String),
-    /// The role already has the write pattern to grant.
+    /// The write permission to grant is a key pattern that the role already has.
     #[error("Granting duplicate write permission {0}")]
     WriteIsGranted(String),
-    /// A pattern is the empty string.
+    /// A key pattern of the role is the empty string.
     #[error("A pattern must not be empty.")]
     EmptyPattern,
 }

@@ -1,10 +1,11 @@
-//! Adds the rows of the v2 state to the digest. Every value is length-prefixed or of fixed size.
+//! Adds the stored rows of the v2 state to the hash that members compare to detect divergence. Every value is
+//! length-prefixed or of fixed size.
 
 use super::record::{Action, Content, Event, Meta, Node, Role, Row, User};
 use crate::state::digest::Fingerprint;
 
 impl Fingerprint {
-    /// Adds one v2 row to the hash.
+    /// Adds one stored row of the v2 state to the hash.
     pub(in crate::state) fn v2_row(&mut self, row: &Row) {
         match row {
             Row::Meta(Meta {

@@ -1,5 +1,5 @@
-//! Recent v2 events, kept for watchers that start at an earlier index. Apply decides which events are kept, so all
-//! members have the same history.
+//! Recent v2 events, kept for watchers that start at an earlier index. Events are added and evicted only while log
+//! entries are applied, so all members have the same history.
 
 use super::path::Scope;
 use super::record::{Event, Meta, Row};
@@ -52,7 +52,7 @@ impl EventHistory {
         }
     }
 
-    /// Returns the events from `index` on that a watch on `scope` should receive.
+    /// Returns the events with a v2 index of `index` or higher that a watch on `scope` should receive.
     pub(super) fn events_for<'a>(
         &'a self,
         scope: &Scope,
@@ -64,8 +64,9 @@ impl EventHistory {
     }
 }
 
-/// Whether a watch on `scope` should receive `event`. It receives events on the watched path, events on non-hidden
-/// descendants if it is recursive, and the removal of an ancestor directory.
+/// Whether a watch on `scope` should receive `event`. A watch receives changes of the watched path itself and the
+/// removal of any directory above it. A recursive watch also receives changes of descendants, except hidden ones (names
+/// that start with `_`).
 fn matches_watch(event: &Event, scope: &Scope) -> bool {
     let Scope {
         path, recursive, ..

@@ -7,7 +7,7 @@ use super::error::{KeyErrorKind, V2Rejection};
 use super::path::{Path, Scope};
 use super::record::{Event, Node};
 
-/// Result of a v2 read: a node with its descendants, to the requested depth.
+/// Result of a v2 read: a key, or a directory with its descendants to the requested depth.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeListing {
     /// Path of the node.
@@ -19,8 +19,8 @@ pub struct NodeListing {
 }
 
 impl V2 {
-    /// Reads a node. For a directory, the result includes its children, or all descendants if `scope` is recursive.
-    /// Hidden nodes and nodes that the caller may not read are omitted.
+    /// Reads a v2 key or directory. For a directory, the result includes its children, or all descendants if `scope` is
+    /// recursive. It omits those that are hidden (names that start with `_`) and those that the caller may not read.
     ///
     /// # Errors
     /// Returns [`V2Rejection::Denied`] if the caller may not read `scope`, [`V2Rejection::Again`] if its password must be
@@ -44,7 +44,8 @@ impl V2 {
         })
     }
 
-    /// Lists the visible children of `path`. The recursion is bounded by the maximum path depth.
+    /// Lists the children of `path` that are not hidden and that `access` allows reading. The recursion is bounded by
+    /// the maximum path depth.
     fn listing(&self, path: &Path, recursive: bool, access: &V2KeyAccess<'_>) -> Vec<NodeListing> {
         let is_visible = |(path, node): &(&Path, &Node)| {
             let scope = Scope {
@@ -65,7 +66,8 @@ impl V2 {
         children.collect()
     }
 
-    /// Checks that the caller may watch `scope`. [`V2::next_event`] checks each event separately.
+    /// Checks that the caller may start a watch on `scope`. [`V2::next_event`] later checks the permission again for
+    /// each event.
     ///
     /// # Errors
     /// Returns [`V2Rejection::Denied`] if the caller may not read `scope`, and [`V2Rejection::Again`] if its password must be

@@ -2,8 +2,9 @@
 //! the v3 data.
 //!
 //! In etcd, the member that receives a request authorises it against its local users and roles, and the log entry has
-//! no caller. Here, [`V2::apply`] authorises a request at its log position, like the rest of [`crate::state`]. With
-//! `--v2-auth=receiver`, entries carry [`Caller::Decided`], which skips that check and restores etcd's behaviour.
+//! no caller. Here, [`V2::apply`] authorises a request when its log entry is applied, like the rest of
+//! [`crate::state`]. With `--v2-auth=receiver`, log entries carry [`Caller::Decided`], which skips that check and gives
+//! etcd's behaviour.
 
 mod access;
 mod auth;
@@ -38,7 +39,8 @@ pub use crate::deprecated::state_v2::*;
 /// Replicated state of the v2 API at one log index.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct V2 {
-    /// Stored metadata. Permission checks read the copy of the auth flag in [`V2AuthStore`].
+    /// The v2 metadata in its stored form. It includes whether auth is enabled, but permission checks read that flag
+    /// from [`V2AuthStore`].
     meta: Meta,
     tree: NodeTree,
     auth: V2AuthStore,
@@ -48,9 +50,10 @@ pub struct V2 {
 /// The response to a v2 command that was applied successfully.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum V2Response {
-    /// Response to [`Op::Write`]: the resulting event, and whether the caller may read the previous node.
+    /// Response to [`Op::Write`]: the resulting event, and whether the caller is permitted to see the key's previous
+    /// value in it.
     Written(Event, bool),
-    /// Response to [`Op::Change`].
+    /// Response to [`Op::Change`], a change of v2 users, roles or the auth flag.
     Changed(AuthChangeResponse),
     /// Response to any command that returns no data.
     Done,
@@ -150,7 +153,7 @@ impl V2 {
         Ok(V2Response::Written(event, can_read))
     }
 
-    /// Returns the earliest expiry time of any node, in nanoseconds since the Unix epoch.
+    /// Returns the earliest expiry time of any v2 key or directory, in nanoseconds since the Unix epoch.
     pub fn next_expiry(&self) -> Option<i64> {
         self.tree.next_expiry().map(|(expiry, _)| *expiry)
     }

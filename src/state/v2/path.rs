@@ -1,18 +1,19 @@
-//! Canonical paths of v2 nodes. Each node has exactly one path, so permissions are checked on the same name under which
-//! the node is stored. A trailing slash is not part of the path; [`Scope`] records it.
+//! Canonical paths of v2 keys and directories. Each has exactly one path, so permissions are checked on the same name
+//! under which it is stored. A trailing slash is not part of the path; [`Scope`] records it.
 
 use std::fmt;
 use std::sync::Arc;
 
-/// Maximum number of segments in a path. Responses nest as deeply as the tree, and clients must be able to parse them.
+/// Maximum number of segments in a v2 path. The limit exists because JSON responses nest as deeply as the tree, and
+/// clients must be able to parse them.
 const SEGMENTS_MAX: usize = 128;
 
-/// Canonical path of a v2 node: `/` for the root, otherwise of the form `/a/b`. No segment is empty, `.` or `..`.
-/// Segments need not be UTF-8.
+/// Canonical path of a v2 key or directory: `/` for the root, otherwise of the form `/a/b`. No segment is empty, `.` or
+/// `..`. Segments need not be UTF-8.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Path(Arc<[u8]>);
 
-/// The keys that a v2 request addresses.
+/// The keys that a v2 request addresses: one path, and optionally everything below it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Scope {
     /// Path of the key or directory.
@@ -64,13 +65,15 @@ impl Path {
         self.rest_below(other).is_some()
     }
 
-    /// Whether the last segment starts with `_`, which hides the node from its parent's listing.
+    /// Whether the last segment starts with `_`. The v2 API omits such keys and directories from the listing of their
+    /// parent.
     pub(super) fn is_hidden(&self) -> bool {
         let name = segments(&self.0).next_back();
         name.is_some_and(|name| name.starts_with(b"_"))
     }
 
-    /// Whether a recursive listing of `other` omits this path, because a segment below `other` starts with `_`.
+    /// Whether a recursive listing of the directory `other` omits this path, because one of its segments below `other`
+    /// starts with `_`.
     pub(super) fn is_hidden_below(&self, other: &Path) -> bool {
         let rest = self.rest_below(other).unwrap_or_default();
         segments(rest).any(|name| name.starts_with(b"_"))

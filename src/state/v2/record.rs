@@ -9,17 +9,17 @@ use std::collections::BTreeMap;
 /// A key or a directory in the v2 tree.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Node {
-    /// The value of a key, or the marker of a directory.
+    /// The node's value if it is a key, or `Directory` if it is a directory.
     pub content: Content,
-    /// The v2 index at which the node was created.
+    /// The v2 index (change sequence number) at which the key or directory was created.
     pub created: u64,
-    /// The v2 index at which the node's content last changed.
+    /// The v2 index (change sequence number) at which the content of the key or directory last changed.
     pub modified: u64,
     /// Expiry time in nanoseconds since the Unix epoch, if the node has a TTL.
     pub expires: Option<i64>,
 }
 
-/// The content of a v2 node.
+/// The content of a node in the v2 tree: either a key's value or a directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Content {
     /// A key with this value.
@@ -51,24 +51,24 @@ pub fn text(value: &Bytes) -> String {
 /// The kind of change that a v2 event reports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Action {
-    /// A node was written, whether or not a key existed at its path.
+    /// A key or directory was written unconditionally, whether or not a key existed at its path.
     Set,
-    /// A node was created at a path that was unused.
+    /// A key or directory was created at a path that was unused.
     Create,
-    /// The value or expiry time of an existing node was changed.
+    /// The value or expiry time of an existing key or directory was changed.
     Update,
     /// A key was updated after a comparison of its value or index.
     CompareAndSwap,
-    /// A client deleted a node.
+    /// A client deleted a key or directory.
     Delete,
     /// A key was deleted after a comparison of its value or index.
     CompareAndDelete,
-    /// A node was deleted because its TTL ran out.
+    /// A key or directory was deleted because its TTL ran out.
     Expire,
 }
 
 impl Action {
-    /// Whether the action removes the node.
+    /// Whether the action removes the key or directory.
     pub fn is_removal(self) -> bool {
         matches!(
             self,
@@ -77,7 +77,7 @@ impl Action {
     }
 }
 
-/// A change to a v2 node, as reported to the writer and to watchers.
+/// A change to a v2 key or directory, as reported to the client that made it and to watchers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Event {
     /// Kind of change.
@@ -91,7 +91,7 @@ pub struct Event {
 }
 
 impl Event {
-    /// Whether the node is a key rather than a directory, either before or after the change.
+    /// Whether the event concerns a key, as opposed to only a directory, before or after the change.
     pub(super) fn has_value(&self) -> bool {
         let mut nodes = [Some(&self.node), self.previous.as_ref()].into_iter();
         nodes.any(|node| node.is_some_and(|node| !node.is_directory()))
@@ -103,21 +103,22 @@ impl Event {
 pub struct User {
     /// Hash of the user's password.
     pub password: PasswordHash,
-    /// The v2 index at which the password was set. A verification against an earlier password is no longer valid.
+    /// The v2 index at which the password was set. Apply uses it to detect requests that were verified against an
+    /// earlier password.
     pub password_index: u64,
-    /// Names of the user's roles, which need not exist. `None` means that they have never been set, which responses
-    /// distinguish from an empty list.
+    /// Names of the user's roles. The roles need not exist. `None` means that the list has never been set; responses
+    /// show this differently from an empty list.
     pub roles: Option<Vec<RoleName>>,
 }
 
 /// A v2 role: patterns of the keys that its holders may read and write.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Role {
-    /// Patterns of readable keys. `None` means that they have never been set, which responses distinguish from an empty
-    /// list.
+    /// Patterns of readable keys. `None` means that the list has never been set; responses show this differently from
+    /// an empty list.
     pub read: Option<Vec<String>>,
-    /// Patterns of writable keys. `None` means that they have never been set, which responses distinguish from an empty
-    /// list.
+    /// Patterns of writable keys. `None` means that the list has never been set; responses show this differently from
+    /// an empty list.
     pub write: Option<Vec<String>>,
 }
 
@@ -128,12 +129,13 @@ pub struct Meta {
     pub index: u64,
     /// Whether v2 auth is enabled.
     pub auth_enabled: bool,
-    /// Lowest index from which the event history is complete. Earlier events have been evicted.
+    /// Lowest v2 index from which watchers can still be sent every event. Earlier events have been evicted from the
+    /// history.
     pub told_from: u64,
 }
 
-/// Metadata before the first change. The index starts at 3, because a single-member etcd makes three internal changes
-/// first.
+/// Metadata before the first change. The v2 index starts at 3 to match a new single-member etcd cluster, which makes
+/// three internal changes at startup.
 impl Default for Meta {
     fn default() -> Meta {
         Meta {
@@ -144,7 +146,7 @@ impl Default for Meta {
     }
 }
 
-/// One row of the stored v2 state after a change. `None` means that the row is deleted.
+/// A write to one database row of the v2 state. It holds the row's new contents, or `None` if the row is deleted.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Row {
     /// The v2 metadata.
@@ -175,7 +177,7 @@ pub struct Image {
 }
 
 impl Image {
-    /// Applies one row to the image, inserting or deleting it.
+    /// Applies one row write to this stored state: inserts, replaces or deletes the row.
     pub fn put(&mut self, row: Row) {
         match row {
             Row::Meta(meta) => self.meta = meta,

@@ -8,7 +8,7 @@ use super::record::{Role, Row, User};
 use crate::state::name::{ROOT, RoleName, UserName};
 use crate::state::password::PasswordHash;
 
-/// A v2 user's name, with the names and patterns of the user's existing roles.
+/// A v2 user's name, with the name and key patterns of each of the user's roles that exists.
 pub(super) type UserWithRoles = (UserName, Vec<(RoleName, Role)>);
 
 impl V2 {
@@ -75,8 +75,8 @@ impl V2 {
         }
     }
 
-    /// Builds the stored record of a user. An unchanged password keeps its index, so that requests that were just
-    /// verified against it stay valid.
+    /// Builds the stored record of a user. If the password is unchanged, the record keeps its `password_index`, so that
+    /// requests in flight that were verified against that password stay valid.
     fn user_record(&self, name: &UserName, write: UserWrite) -> User {
         let UserWrite { password, roles } = write;
         let known = self.auth.users.get(name);
@@ -97,7 +97,8 @@ impl V2 {
         Ok(self.auth.plan(change)?)
     }
 
-    /// Returns a user's password hash and the index to put into [`Caller::User`], or `None` for an unknown user.
+    /// Returns a user's password hash and the v2 index at which it was set, or `None` for an unknown user. After
+    /// verifying the password, the caller puts that index into [`Caller::User`].
     pub fn password(&self, name: &UserName) -> Option<(PasswordHash, u64)> {
         let user = self.auth.users.get(name)?;
         Some((user.password.clone(), user.password_index))

@@ -4,7 +4,7 @@ use super::*;
 use crate::state::PasswordHash;
 use crate::state::name::{RoleName, UserName};
 
-/// A v2 state, together with the rows that a store would hold for it.
+/// Test fixture: a v2 state machine, together with the database rows that a store would hold for it.
 struct V2Fixture {
     state: V2,
     stored: Image,
@@ -59,7 +59,8 @@ impl V2Fixture {
         self.apply(Caller::Guest, Op::Change(change))
     }
 
-    /// Creates a user and a role of the same name with these patterns, and returns the user as a caller.
+    /// Creates a user and a role, both called `name`, where the role has the given read and write key patterns. Returns
+    /// the user as a caller.
     fn user(&mut self, name: &str, read: &[&str], write: &[&str]) -> Caller {
         let list = |patterns: &[&str]| Some(patterns.iter().map(|&text| text.to_owned()).collect());
         let role = RoleChange {
@@ -353,7 +354,7 @@ fn listing_shows_only_children_that_the_caller_may_read() {
     assert_eq!(read(&all, true).unwrap(), ["/d/a", "/d/b", "/d/e"]);
 }
 
-/// The pattern `/d/*` covers `/d/` while that is a directory, but never a key `/d`.
+/// A permission on the pattern `/d/*` allows a request for `/d/` if `/d` is a directory, but not if `/d` is a key.
 #[test]
 fn trailing_slash_gives_access_to_a_directory_but_not_to_a_key() {
     let mut fixture = V2Fixture::default();

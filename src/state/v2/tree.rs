@@ -7,7 +7,7 @@ use imbl::{OrdMap, OrdSet};
 use std::collections::BTreeMap;
 use std::ops::Bound;
 
-/// All v2 nodes except the root, which always exists.
+/// The tree of all v2 keys and directories. The root directory always exists and is not stored.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct NodeTree {
     nodes: OrdMap<Path, Node>,
@@ -56,7 +56,7 @@ impl NodeTree {
         Ok(found)
     }
 
-    /// Whether `path` is a key rather than a directory or a missing node.
+    /// Whether a key exists at `path`. Returns `false` for a directory or a missing path.
     pub(super) fn has_value(&self, path: &Path) -> bool {
         let node = self.nodes.get(path);
         node.is_some_and(|node| !node.is_directory())

@@ -7,7 +7,7 @@ use super::path::Path;
 use super::record::{Action, Content, Event, Node, Row, text};
 
 impl V2 {
-    /// Executes a write, and appends the changed rows to `rows`.
+    /// Executes a write of a v2 key or directory, and appends the resulting database row writes to `rows`.
     pub(super) fn write(
         &mut self,
         write: &KeyWrite,
@@ -32,7 +32,7 @@ impl V2 {
         }
     }
 
-    /// Deletes all nodes that have expired by `now`, earliest first.
+    /// Deletes all keys and directories that have expired by `now`, earliest first.
     pub(super) fn expire(&mut self, now: i64, rows: &mut Vec<Row>) {
         while let Some((expiry, path)) = self.tree.next_expiry().cloned() {
             if expiry > now {
@@ -71,7 +71,8 @@ impl V2 {
         }
     }
 
-    /// Writes a new node in place of `before`, and creates any missing ancestor directories.
+    /// Writes a new key or directory at `path`, and creates any missing ancestor directories. `before` is the node that
+    /// it replaces, if any.
     fn put_new(
         &mut self,
         write: &KeyWrite,
@@ -102,7 +103,7 @@ impl V2 {
         Ok(self.record_event(write.refresh, action, path, node, before, rows))
     }
 
-    /// Updates an existing node.
+    /// Updates the value or expiry time of an existing key or directory.
     fn update(
         &mut self,
         write: &KeyWrite,
@@ -212,8 +213,8 @@ impl V2 {
         found.map_err(|(fault, error_path)| self.error(fault, &error_path))
     }
 
-    /// Checks the value and index conditions. A mismatch is reported in etcd's format: expected before actual, and
-    /// value before index.
+    /// Checks the write's `prevValue` and `prevIndex` conditions against `node`. The error text follows etcd's format:
+    /// a value mismatch is listed before an index mismatch, and each shows the expected before the actual.
     fn compare(&self, write: &KeyWrite, node: &Node) -> Result<(), KeyError> {
         let (value, index) = (&write.conditions.value, write.conditions.index);
         let mut mismatches = Vec::new();
@@ -234,8 +235,8 @@ impl V2 {
         rows.push(Row::Node(path, Some(node)));
     }
 
-    /// Increments the v2 index and builds the event. Unless `silent` is set (for a refresh), the event is added to the
-    /// history.
+    /// Increments the v2 index and builds the event for a change. The event is also added to the history that watchers
+    /// read, unless `silent` is set, as it is for a TTL refresh.
     fn record_event(
         &mut self,
         silent: bool,

@@ -1,5 +1,5 @@
 //! The cluster version: the newest version that all members support. During a rolling upgrade, members of different
-//! versions work together. No entry may be proposed that an older member cannot decode or would apply differently.
+//! versions work together. No log entry may be proposed that an older member cannot decode or would apply differently.
 
 use std::fmt::{self, Display, Formatter};
 use std::str::FromStr;
@@ -18,11 +18,12 @@ impl Version {
     /// First version in which members report their version to each other. It adds the v2 API.
     pub const V0_2: Version = Version::new(0, 2);
 
-    /// First version in which a compaction keeps all changes of the compacted revision itself.
+    /// First version in which a compaction at revision N keeps the deletions made at N itself, so that a watch that
+    /// starts at N sees them.
     pub const V0_3: Version = Version::new(0, 3);
 
-    /// First version in which a compaction entry only hides old versions, and each member removes them in the
-    /// background.
+    /// First version in which applying a compaction only makes old revisions unreadable. Each member then deletes the
+    /// obsolete key versions in the background.
     pub const V0_4: Version = Version::new(0, 4);
 
     /// Version of this build.
@@ -38,7 +39,7 @@ impl Version {
         "3.6.0"
     }
 
-    /// Encodes the version as a number that preserves the order. The oldest version is 0.
+    /// Encodes the version as a number that sorts in the same order as the versions. `OLDEST` is encoded as 0.
     pub fn number(self) -> u32 {
         match self {
             Version::OLDEST => 0,

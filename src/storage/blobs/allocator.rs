@@ -16,7 +16,8 @@ pub(super) struct BlobAllocator {
     free: usize,
     /// The free byte range from which the next blobs are allocated.
     run: Range<u64>,
-    /// Number of free blocks that the last scan of the file skipped because their gaps were too small.
+    /// Number of free blocks that the last search for free space skipped, because they were in gaps that were too
+    /// small.
     skipped: usize,
     /// Whether the set of live blobs is still unknown, as it is while the store is being opened.
     is_unknown: bool,
@@ -44,8 +45,8 @@ impl BlobAllocator {
         offset
     }
 
-    /// Switches from appending to filling gaps once a quarter of the file is free, provided that the free space has
-    /// grown since the last scan.
+    /// Switches from appending new blobs to placing them in free gaps, once a quarter of the file is free. The switch
+    /// also requires that the free space has grown since the last search for gaps.
     pub(super) fn maybe_reuse_gaps(&mut self) {
         let is_at_end = self.run.end == u64::MAX;
         let is_worth_it = self.free > self.skipped + self.skipped / 8;
@@ -78,7 +79,8 @@ impl BlobAllocator {
         self.free as u64 * BLOCK
     }
 
-    /// Restarts allocation at the first gap, and returns the size that the file would have without gaps.
+    /// Makes the next allocation start at the first free gap in the file. Returns the size in bytes that the file would
+    /// have without gaps.
     pub(super) fn begin_packing(&mut self) -> u64 {
         self.run = 0..0;
         (self.ref_counts.len() - self.free) as u64 * BLOCK
@@ -106,7 +108,8 @@ impl BlobAllocator {
         }
     }
 
-    /// Finds the next gap that holds `len` bytes, or else the unbounded range after the last allocated block.
+    /// Returns the next free gap that has room for `len` bytes. If there is none, returns the unbounded range after the
+    /// last allocated block.
     fn next_run(&mut self, len: u64) -> Range<u64> {
         let wanted = usize::try_from(len.div_ceil(BLOCK)).unwrap_or(usize::MAX);
         let from = usize::try_from(self.run.end / BLOCK).unwrap_or(usize::MAX);

@@ -11,13 +11,14 @@ const BUFFER_BYTES: usize = 1 << 20;
 /// The blob writes and releases of one store transaction. Dropping it without a commit rolls them back.
 pub(in crate::storage) struct BlobChange {
     blobs: BlobFile,
-    /// References held by rows that the transaction writes.
+    /// Blob references of the rows that the transaction writes.
     acquired: Vec<BlobRef>,
-    /// References held by rows that the transaction removes.
+    /// Blob references of the rows that the transaction removes.
     freed: Vec<BlobRef>,
     /// The last blob that the transaction wrote.
     last: Option<BlobRef>,
-    /// The new witness blob, by which startup detects an older copy of the blob file.
+    /// The blob that the store will refer to so that startup can detect an outdated copy of the blob file. It is `None`
+    /// if this transaction keeps the previous one.
     witness: Option<BlobRef>,
     /// Bytes that are not written yet. They belong at file offset `buffer_at`.
     buffer: Vec<u8>,
@@ -62,7 +63,7 @@ impl BlobChange {
         Ok(blob)
     }
 
-    /// Writes the data of log entry `index`, unless it is already in the file.
+    /// Writes the data of log entry `index` to the blob file, unless it is already there.
     ///
     /// # Errors
     /// Returns an I/O error if the write fails.
@@ -76,7 +77,8 @@ impl BlobChange {
         Ok(blob)
     }
 
-    /// Returns a reference into the stored log entry that contains `value`, or writes `value` as a new blob.
+    /// Returns a blob reference for `value`. If `value` is part of a log entry that is already in the blob file, the
+    /// reference points into that entry. Otherwise `value` is written as a new blob.
     ///
     /// # Errors
     /// Returns an I/O error if the write fails.
@@ -102,9 +104,9 @@ impl BlobChange {
         self.freed.push(blob);
     }
 
-    /// Makes the last blob written the new witness and returns it. The store records the witness when it is synced, so
-    /// that startup can detect an older copy of the blob file. Returns `None` if no blob was written since the last
-    /// sync.
+    /// Selects and returns the blob by which startup will detect an outdated copy of the blob file (the witness). It is
+    /// the last blob written, and the store saves a reference to it when it is synced. Returns `None` if no blob was
+    /// written since the last sync.
     pub(in crate::storage) fn new_witness(&mut self) -> Option<BlobRef> {
         let state = self.blobs.state();
         let (last, old) = (self.last.or(state.last), state.witness);
@@ -116,13 +118,14 @@ impl BlobChange {
         self.witness
     }
 
-    /// Records that defragmentation has moved the witness blob to `to`.
+    /// Records that defragmentation has moved the witness blob to `to`. The witness is the blob that startup reads to
+    /// detect an outdated copy of the blob file.
     pub(super) fn witness_moved(&mut self, to: Option<BlobRef>) {
         self.witness = to;
     }
 
-    /// Writes out the buffered bytes. With `durably`, also syncs the file, so that the blobs are durable after the
-    /// disk's next barrier.
+    /// Writes the buffered bytes to the blob file. If `durably` is true, also syncs the file. The blobs are then
+    /// durable once the caller has awaited `Disk::barrier`, which waits for pending syncs to complete.
     ///
     /// # Errors
     /// Returns an I/O error if the write or the sync fails.
@@ -134,8 +137,8 @@ impl BlobChange {
         Ok(())
     }
 
-    /// Completes the change after its transaction has committed. `synced` is whether the store was synced, and
-    /// `applied` is the applied index that the transaction stored, if any.
+    /// Updates the blob file's state after the store transaction has committed. `synced` is whether that transaction
+    /// synced the store to disk. `applied` is the applied index that it stored, if any.
     pub(in crate::storage) fn committed(mut self, synced: bool, applied: Option<u64>) {
         self.acquired.clear();
         let mut state = self.blobs.state();
@@ -150,8 +153,8 @@ impl BlobChange {
         }
     }
 
-    /// Keeps the written blobs allocated although no row refers to them yet. A later change must free the returned
-    /// references.
+    /// Returns references to the written blobs, and keeps these blobs allocated although no row refers to them yet. A
+    /// later transaction must release the returned references.
     pub(in crate::storage) fn into_held_refs(mut self) -> Vec<BlobRef> {
         let mut state = self.blobs.state();
         state.last = self.last.or(state.last);

@@ -1,10 +1,11 @@
-//! Syncs the blob file before the store is closed. On close, redb makes deferred transactions durable, so the blobs
+//! Syncs the blob file before the store is closed. On close, redb makes all unsynced transactions durable, so the blobs
 //! that they refer to must be durable first.
 
 use super::BlobFile;
 use crate::storage::panic_guard::StoreHealth;
 
-/// Guard that syncs the blob file when it is dropped. Drop it after the last transaction and before the database.
+/// Guard that syncs the blob file when it is dropped. Drop it after the last transaction has ended and before the
+/// database is dropped.
 pub(in crate::storage) struct BlobCloseGuard {
     pub(in crate::storage) blobs: BlobFile,
     pub(in crate::storage) health: StoreHealth,

@@ -1,18 +1,20 @@
-//! Tracks log entries whose data is both in the blob file and in memory. The values that apply writes are slices of
-//! their entry, so a value's memory address gives its offset in the file.
+//! Tracks log entries whose data is both in the blob file and in memory. When an entry is applied, the values that it
+//! writes are slices of the entry's buffer. A value's offset in the blob file can therefore be computed from its memory
+//! address.
 
 use super::BlobRef;
 use bytes::Bytes;
 use std::collections::BTreeMap;
 
-/// Maximum total size in bytes of the tracked entries. These are stored but not yet applied, so raft keeps them in
-/// memory too.
+/// Maximum total size in bytes of the log entries whose blob file offsets are tracked. These entries are stored but not
+/// yet applied, so raft keeps them in memory too.
 const TRACKED_BYTES_MAX: usize = 16 << 20;
 
 /// Maps the memory addresses of unapplied log entries to their offsets in the blob file.
 #[derive(Debug, Default)]
 pub(super) struct EntryLocations {
-    /// The entries by memory address. Holding their `Bytes` prevents reuse of the memory, so they never overlap.
+    /// The tracked log entries, by the memory address of their data. Holding their `Bytes` prevents reuse of that
+    /// memory, so the address ranges never overlap.
     entries: BTreeMap<usize, EntryLocation>,
     bytes: usize,
 }
@@ -40,7 +42,7 @@ impl EntryLocations {
         }
     }
 
-    /// Returns the file offset of `slice` if it is part of a tracked entry.
+    /// Returns the offset of `slice` in the blob file, if `slice` points into the memory of a tracked log entry.
     pub(super) fn find(&self, slice: &Bytes) -> Option<u64> {
         let address = slice.as_ptr() as usize;
         let (start, source) = self.entries.range(..=address).next_back()?;
@@ -49,8 +51,8 @@ impl EntryLocations {
         fits.then_some(source.offset + within as u64)
     }
 
-    /// Stops tracking the entries up to index `applied`, whose writes have been stored. Drops all entries if they
-    /// exceed the size limit.
+    /// Stops tracking the log entries up to index `applied`, whose writes have been stored. If the total size of the
+    /// tracked entries exceeds `TRACKED_BYTES_MAX`, stops tracking all of them.
     pub(super) fn release_applied(&mut self, applied: u64) {
         let too_many = self.bytes > TRACKED_BYTES_MAX;
         self.entries

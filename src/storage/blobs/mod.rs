@@ -1,9 +1,9 @@
-//! The blob file, which stores large values and log entries back to back, outside the redb file. In redb, a 2,000-byte
-//! value would take a 4,000-byte page and would be written twice, for the log and for its key. Here both rows refer to
-//! the same bytes.
+//! The blob file, which stores large values and large log entries back to back, outside the redb file. In redb, a
+//! 2,000-byte value would take a 4,000-byte page and would be written twice: once in its log entry and once in its key
+//! version. With the blob file, both rows refer to the same bytes.
 //!
 //! A row whose data is in this file starts with a [`BlobRef`]. A blob's space is reused once no row refers to it, the
-//! store has been synced in that state, and no reader holds an older state.
+//! removal of those rows has been synced to disk, and no older read transaction can still see them.
 
 mod allocator;
 mod change;
@@ -27,21 +27,24 @@ use std::collections::VecDeque;
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
-/// Minimum size of a value or entry that goes into the blob file. It is tiny in simulations, so that some of their
-/// short values do.
+/// Minimum size in bytes at which a value or log entry is stored in the blob file. The limit is tiny in the simulation
+/// build, so that the short values of simulated clients also exercise the blob file.
 pub(super) const BLOB_BYTES_MIN: usize = if cfg!(simulated) { 3 } else { 1 << 10 };
 
-/// Minimum total size of the large entries in a write-ahead log (journal) record at which the record refers to them in
-/// the blob file. From this size on, a second sync is cheaper than writing the entries twice.
+/// Threshold in bytes for the total size of the large log entries in one write-ahead log (journal) record. From this
+/// size on, the record holds references into the blob file instead of the entries' data. That needs an extra sync of
+/// the blob file, which is then cheaper than writing the data twice.
 pub(super) const BY_REFERENCE_BYTES_MIN: usize = if cfg!(simulated) { 200 } else { 64 << 10 };
 
-/// Number of blob bytes written after which the store is synced. It bounds the work that a restart has to redo.
+/// Number of bytes that may be written to the blob file before the store has to be synced. The limit bounds the work
+/// that a restart has to redo.
 const WRITTEN_BYTES_SOFT_MAX: u64 = 64 << 20;
 
 /// Number of bytes by which the blob file grows at a time.
 const GROWTH_BYTES: u64 = if cfg!(simulated) { 4 << 10 } else { 1 << 20 };
 
-/// Returns whether the journal should refer to `entries` in the blob file instead of holding them inline.
+/// Returns whether `entries` are large enough that the write-ahead log (journal) should hold references into the blob
+/// file instead of their data.
 pub(super) fn should_journal_by_reference(entries: &[Entry]) -> bool {
     let large = entries.iter().map(|entry| entry.data.len());
     let large = large.filter(|len| *len >= BLOB_BYTES_MIN);
@@ -55,7 +58,7 @@ pub(super) struct BlobFile(Arc<BlobFileInner>);
 #[derive(Debug)]
 struct BlobFileInner {
     file: Box<dyn StorageBackend>,
-    /// Locked by the single writer, and briefly when a reader is created.
+    /// Mutable state of the blob file. The single writer locks it, and creating a reader locks it briefly.
     state: Mutex<BlobFileState>,
 }
 
@@ -66,26 +69,29 @@ struct BlobFileState {
     len: u64,
     /// Whether anything was written since the last sync of this file.
     is_dirty: bool,
-    /// Whether a sync has ever failed.
+    /// Whether a sync of the blob file has ever failed.
     has_failed_sync: bool,
-    /// Bytes written since the store was last synced.
+    /// Number of bytes written to the blob file since the store was last synced.
     written: u64,
     /// The last blob written since the store was last synced, if any.
     last: Option<BlobRef>,
-    /// The blob that the store records, so that startup can detect an older copy of this file.
+    /// The last blob written before the store was synced. The store keeps a reference to it, so that startup can detect
+    /// an outdated copy of the blob file, which would lack this blob.
     witness: Option<BlobRef>,
-    /// File locations of the log entries that are also in memory.
+    /// Offsets in the blob file of the log entries whose data is also still in memory.
     entry_locations: EntryLocations,
-    /// Token held by every reader that was created since the store was last synced.
+    /// Reference count of the blob readers that were created since the store was last synced. Each of them holds a
+    /// clone.
     readers: Arc<()>,
-    /// Blobs that rows have released since the store was last synced.
+    /// Blobs whose rows have been removed since the store was last synced. Their space cannot be reused yet.
     freed: Vec<BlobRef>,
-    /// Blobs released before earlier syncs, oldest first, each group with the token of the readers that may still use
-    /// it.
+    /// Blobs whose space can be reused as soon as no reader can access them. There is one group for each sync of the
+    /// store, oldest first. The `Weak` of a group counts the readers that may still access its blobs.
     retired: VecDeque<(Weak<()>, Vec<BlobRef>)>,
 }
 
-/// Reads blobs. While it exists, the blobs visible in its state of the store are not reused.
+/// Reads blobs from the blob file. While the reader exists, the space of any blob that was in use when it was created
+/// is not reused.
 #[derive(Clone, Debug)]
 pub(super) struct BlobReader {
     blobs: BlobFile,
@@ -118,7 +124,8 @@ impl BlobFile {
         })))
     }
 
-    /// Checks that the file contains `witness`, which shows that it is not older than the store.
+    /// Checks that the blob file is not an older copy than the store. The file must contain `witness`, the last blob
+    /// written before the store was synced.
     ///
     /// # Errors
     /// Returns [`StorageError::OtherBlobs`] if the blob is missing or damaged, and [`StorageError::Failed`] on a disk
@@ -167,12 +174,13 @@ impl BlobFile {
         self.state().entry_locations.add(index, bytes, blob);
     }
 
-    /// Starts the blob changes of one store transaction.
+    /// Starts collecting the blob writes and releases of one store transaction.
     pub(super) fn begin_change(&self) -> BlobChange {
         BlobChange::new(self.clone())
     }
 
-    /// Returns a reader. Call this before opening the read transaction whose blobs it is to read.
+    /// Returns a blob reader. Call this before opening the redb read transaction that the reader is for, so that none
+    /// of that transaction's blobs can be overwritten.
     pub(super) fn reader(&self) -> BlobReader {
         BlobReader {
             blobs: self.clone(),
@@ -185,7 +193,7 @@ impl BlobFile {
         self.state().written >= WRITTEN_BYTES_SOFT_MAX
     }
 
-    /// Returns whether the free space exceeds both an eighth of the file and one growth step.
+    /// Returns whether the blob file's free space is more than an eighth of its size and more than `GROWTH_BYTES`.
     pub(super) fn has_large_gaps(&self) -> bool {
         let state = self.state();
         state.space.free_bytes() > GROWTH_BYTES.max(state.len / 8)
@@ -256,7 +264,8 @@ impl BlobFile {
 }
 
 impl BlobFileState {
-    /// Handles a sync of the store. The blobs released before it become free once their readers are gone.
+    /// Updates the blob file's state after the store has been synced. The space of the blobs released before the sync
+    /// becomes free once no reader can access them.
     fn on_store_synced(&mut self) {
         (self.written, self.last) = (0, None);
         let readers = std::mem::take(&mut self.readers);
@@ -266,7 +275,7 @@ impl BlobFileState {
         self.reclaim();
     }
 
-    /// Frees the retired blobs that no reader can access any more.
+    /// Frees the space of released blobs that no reader can access any more.
     fn reclaim(&mut self) {
         while let Some((_, freed)) = self
             .retired

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 pub(in crate::storage) struct BlobPacker {
     reader: BlobReader,
     change: BlobChange,
-    /// File offset beyond which blobs are moved.
+    /// File offset that the blobs should end before. A blob that extends beyond it is moved.
     limit: u64,
     /// The moved blobs: a map from the old offset to the length and the new offset.
     moved: BTreeMap<u64, (u64, u64)>,
@@ -26,8 +26,8 @@ impl BlobPacker {
         }
     }
 
-    /// Moves the blob of `row` if it ends beyond the limit, and returns the updated row. Returns `None` if the row has
-    /// no blob or the blob stays.
+    /// Moves the blob that `row` refers to if it extends beyond the offset `limit`, and returns the updated row.
+    /// Returns `None` if the row has no blob or the blob need not move.
     ///
     /// # Errors
     /// Returns [`StorageError::Corrupt`] if the blob is corrupt and [`StorageError::Failed`] on a disk error.
@@ -58,10 +58,11 @@ impl BlobPacker {
         Ok(Some(join(moved, rest)))
     }
 
-    /// Moves the witness blob like [`BlobPacker::moved`], and records its new location.
+    /// Does the same as [`BlobPacker::relocate`] for the row of the witness blob, and also records that blob's new
+    /// location. The witness is the blob that startup reads to detect an outdated copy of the blob file.
     ///
     /// # Errors
-    /// Fails in the same cases as [`BlobPacker::moved`].
+    /// Fails in the same cases as [`BlobPacker::relocate`].
     pub(in crate::storage) fn relocate_witness(
         &mut self,
         row: &[u8],

@@ -1,7 +1,7 @@
 //! Blob references, which a row holds in place of data that is stored in the blob file.
 //!
-//! Such a row starts with a zero byte, which no protobuf message does. The offset (8 bytes), length (4) and XXH3 (8) of
-//! the data follow, all big-endian, and then the rest of the message.
+//! Such a row starts with a zero byte, which no protobuf message does. The offset (8 bytes), length (4 bytes) and XXH3
+//! checksum (8 bytes) of the data follow, all big-endian, and then the rest of the message.
 
 use crate::storage::StorageError;
 use xxhash_rust::xxh3::xxh3_64;
@@ -20,8 +20,8 @@ pub(in crate::storage) struct BlobRef {
 }
 
 impl BlobRef {
-    /// Creates the reference for `bytes` stored at `offset`. Returns `None` if their length exceeds `u32`, which no
-    /// message does.
+    /// Creates the reference for `bytes` stored at `offset`. Returns `None` if their length does not fit in a `u32`. No
+    /// protobuf message is that large.
     pub(super) fn new(offset: u64, bytes: &[u8]) -> Option<BlobRef> {
         Some(BlobRef {
             offset,
@@ -46,7 +46,7 @@ impl BlobRef {
     }
 }
 
-/// Builds a row from a blob reference and the rest of the message.
+/// Builds a table row from a blob reference and `rest`, the encoded protobuf fields that are not stored in the blob.
 pub(in crate::storage) fn join(blob: BlobRef, rest: &[u8]) -> Vec<u8> {
     let mut row = Vec::with_capacity(REFERENCE_BYTES + rest.len() + 8);
     row.push(REFERENCE_TAG);
@@ -57,7 +57,8 @@ pub(in crate::storage) fn join(blob: BlobRef, rest: &[u8]) -> Vec<u8> {
     row
 }
 
-/// Splits a row into its blob reference, if it has one, and the rest of the message.
+/// Splits a table row into its blob reference, if it has one, and the encoded protobuf fields that are not stored in
+/// the blob.
 ///
 /// # Errors
 /// Returns [`StorageError::Corrupt`] if the reference is truncated.

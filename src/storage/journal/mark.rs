@@ -1,38 +1,41 @@
-//! Generation marks, which distinguish the store's current write-ahead log (journal) from an older copy of it.
+//! Markers in the write-ahead log (journal) that distinguish the store's current journal from an older copy of it.
 //!
-//! A journal whose generation has no record yet looks like any older one. Before the store is synced, a mark that
-//! announces the next generation is therefore written and synced. It is placed after the records of the previous
-//! generation, which are still needed, and far enough from the start that the first new record does not overwrite it.
-//! Until that record is durable, only the mark ties the journal to its store.
+//! The journal starts over after each sync of the store, and the records written until the next sync form a
+//! *generation*. While a generation has no record yet, the journal looks like any older copy. A marker that announces
+//! the next generation is therefore written and synced before the store is synced. It is placed after the records of
+//! the previous generation, which are still needed, and far enough from the start that the first new record does not
+//! overwrite it. Until that record is durable, only the marker shows that the journal belongs to the store.
 
 use super::record::{COMMIT_TAG, HEADER_BYTES, record_at, seed};
 use crate::storage::load::StorePosition;
 use xxhash_rust::xxh3::xxh3_64;
 
-/// Magic bytes at the start of a mark. Read as a record length they would exceed the maximum, so no record starts with
-/// them.
+/// Magic bytes at the start of a `GenerationMark` in the journal file. They cannot be mistaken for the start of a
+/// record, because as a record length they would exceed the maximum.
 const MAGIC: [u8; 8] = *b"GHJMARK1";
 
-/// Size in bytes of a mark: magic, store id, generation, and their checksum.
+/// Size in bytes of an encoded `GenerationMark`: magic bytes, store id, transaction number, and a checksum of these.
 pub(super) const MARK_BYTES: usize = 32;
 
-/// Alignment of marks in bytes, so that a torn write never damages two of them.
+/// Alignment in bytes of each `GenerationMark` in the journal file, so that one torn write never damages two of them.
 const BLOCK: usize = if cfg!(simulated) { 512 } else { 4 << 10 };
 
-/// Minimum file offset of a mark.
+/// Minimum offset of a `GenerationMark` in the journal file.
 const OFFSET_MIN: u64 = if cfg!(simulated) { 3 << 10 } else { 512 << 10 };
 
-/// A mark in the journal file that announces a generation.
+/// A marker that is written to the journal file before each sync of the store. It names the store and the transaction
+/// being synced, so that startup can check that the journal belongs to the store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct GenerationMark {
     pub(super) store_id: u64,
-    /// The announced generation: the number of the transaction that was about to be synced.
+    /// Number of the store transaction that was about to be synced when the marker was written.
     pub(super) generation: u64,
-    /// File offset of the mark.
+    /// Offset of the marker in the journal file.
     pub(super) at: u64,
 }
 
-/// Returns the offset for a new mark: after the records that end at `end`, and different from `taken`.
+/// Returns the journal file offset for a new `GenerationMark`. The offset is after the records, which end at `end`, and
+/// differs from `taken`, the offset of the previous marker.
 pub(super) fn next_offset(end: u64, taken: Option<u64>) -> u64 {
     let at = end.next_multiple_of(BLOCK as u64).max(OFFSET_MIN);
     match taken {
@@ -51,7 +54,8 @@ pub(super) fn encode(store_id: u64, generation: u64) -> [u8; MARK_BYTES] {
     mark
 }
 
-/// Returns all valid marks in the file contents `bytes`, including superseded ones.
+/// Returns every valid `GenerationMark` in `bytes`, the contents of the journal file, including markers of earlier
+/// syncs.
 pub(super) fn find(bytes: &[u8]) -> Vec<GenerationMark> {
     let blocks = bytes.chunks(BLOCK).enumerate();
     let marks = blocks.filter_map(|(number, block)| {
@@ -70,8 +74,9 @@ pub(super) fn find(bytes: &[u8]) -> Vec<GenerationMark> {
     marks.collect()
 }
 
-/// Returns whether the journal has records of a later generation than the store, which means that the store is an older
-/// copy. A later mark alone proves nothing, because the power may have failed before the store was synced.
+/// Returns whether the store is an older copy than the journal. That is so if the journal has records that were written
+/// after a sync which the store does not contain. The marker of such a sync alone proves nothing, because the power may
+/// have failed between writing the marker and syncing the store.
 pub(super) fn is_newer_than_store(
     marks: &[GenerationMark],
     store: StorePosition,
@@ -85,7 +90,8 @@ pub(super) fn is_newer_than_store(
         && later.any(|mark| record_at(seed(mark.store_id, mark.generation), bytes, 0).is_some())
 }
 
-/// Returns a phrase for the error message that describes how a mismatched journal relates to the store.
+/// Returns a phrase such as "is older than", which the error message places between "the journal" and "the store" when
+/// the two files do not match.
 pub(super) fn describe_mismatch(
     bytes: &[u8],
     marks: &[GenerationMark],

@@ -1,14 +1,16 @@
-//! The write-ahead log (WAL), called the journal. Entries and hard states are appended and synced record by record, so
-//! that a proposal costs one small disk write. The store receives the same data but is synced only occasionally. After
-//! a crash, opening the store replays what it has lost from the journal.
+//! The write-ahead log (WAL), called the journal. Log entries and hard states are appended and synced record by record,
+//! so that a proposal costs one small disk write. The store receives the same data but is synced only occasionally.
+//! After a crash, startup replays the journal to recover what the store has lost.
 //!
-//! Records are stored back to back from the start of the file. Each sync of the store begins a new *generation*, which
-//! overwrites the previous one from the start and has the number of the synced transaction. A record's checksum is
-//! valid only at its offset and in its generation. The journal therefore ends at the first mismatch: a torn record, one
-//! from an earlier generation, or unwritten space.
+//! Records are stored back to back from the start of the file. After each sync of the store, the journal starts over at
+//! offset 0 and overwrites its old records. The records written between two syncs form a *generation*, which is
+//! identified by the number of the transaction that synced the store. A record's checksum is valid only at its offset
+//! and in its generation. The journal therefore ends at the first checksum mismatch: a torn record, a record from an
+//! earlier generation, or unwritten space.
 //!
-//! The commit counter detects a journal that ends too early. The store's metadata and a generation mark (`mark.rs`)
-//! detect a journal that does not belong to the store.
+//! A journal that ends too early is detected by the commit counter, a separate file that holds the number of durable
+//! transactions. A journal that does not belong to the store is detected by the store's metadata and by a marker in the
+//! journal file (`mark.rs`).
 
 mod mark;
 mod record;
@@ -26,41 +28,43 @@ use record::{COMMIT_TAG, HEADER_BYTES, RECORD_BYTES_MAX, checksum, record_at, se
 use redb::StorageBackend;
 use std::io;
 
-/// Size in bytes of a generation at which the store is synced and a new generation begins. It bounds the replay work at
-/// startup and the memory that the store holds until its sync.
+/// Size in bytes of the journal's records at which the store is synced and the journal starts over. The limit bounds
+/// the replay work at startup, and the memory that the store holds until its sync.
 const GENERATION_BYTES_SOFT_MAX: u64 = 16 << 20;
 
-/// Number of records at which a new generation begins. It is small in simulations, so that a short run has many
-/// generations.
+/// Number of journal records at which the store is synced and the journal starts over. The limit is small in the
+/// simulation build, so that this happens many times in a short run.
 const GENERATION_RECORDS_MAX: u64 = if cfg!(simulated) { 8 } else { 1 << 20 };
 
-/// Number of bytes by which the file grows. The new space is filled with zeros, so that later syncs need no metadata
-/// update.
+/// Number of bytes by which the journal file grows at a time. The new space is filled with zeros, so that later syncs
+/// need not update file system metadata.
 const GROWTH_BYTES: usize = if cfg!(simulated) { 4 << 10 } else { 1 << 20 };
 
-/// Maximum number of bytes that startup checksums while it searches for records after a damaged one. Client values may
-/// resemble many long records, and must not prevent a member from starting. The commit counter still detects any
-/// missing records.
+/// Maximum number of bytes that startup verifies while it searches the journal for valid records after a damaged one.
+/// Without a limit, client values that look like many long records could keep a member from starting. If the search
+/// stops early, the separate commit counter file still reveals any missing records.
 const SEARCHED_BYTES_MAX: usize = 1 << 30;
 
-/// Maximum file size in bytes that startup reads into memory. No valid journal is larger.
+/// Maximum size in bytes of a journal file, which startup reads into memory as a whole. No valid journal is larger.
 const BYTES_MAX: u64 = GENERATION_BYTES_SOFT_MAX + (RECORD_BYTES_MAX + GROWTH_BYTES) as u64;
 
 #[derive(Debug)]
 pub(super) struct Journal {
     file: Box<dyn StorageBackend>,
     store_id: u64,
-    /// Checksum seed of the current generation.
+    /// Seed for record checksums. It changes each time the journal starts over, which invalidates the old records.
     seed: u64,
-    /// Offset of the next record.
+    /// File offset at which the next record is written.
     end: u64,
-    /// Number of records in the current generation.
+    /// Number of records written since the journal last started over.
     records: u64,
-    /// Number of the latest transaction: that of the last record, or the generation number if there is no record yet.
+    /// Transaction number of the last record. If there is no record yet, the number of the transaction that last synced
+    /// the store.
     newest: u64,
-    /// Offset of the latest mark. Until the generation has a record, only the mark ties the journal to its store.
+    /// File offset of the latest sync marker (see `mark.rs`). Between a sync of the store and the next record, only
+    /// this marker shows that the journal belongs to the store.
     marked_at: Option<u64>,
-    /// Whether the file holds nothing except what the creation of a store writes.
+    /// Whether the journal is unused: the file holds only what was written when the store was created.
     is_blank: bool,
     /// File length in bytes.
     len: u64,
@@ -68,7 +72,8 @@ pub(super) struct Journal {
 }
 
 impl Journal {
-    /// Opens the journal of a store at the position `newest`. Also returns the records that the store lacks, in order.
+    /// Opens the journal of a store whose latest transaction is described by `position`. Also returns, in order, the
+    /// journal records that the store does not contain yet.
     ///
     /// # Errors
     /// Returns [`StorageError::Corrupt`] if valid records follow a damaged one, [`StorageError::OtherJournal`] if the
@@ -132,16 +137,18 @@ impl Journal {
         Ok((journal, records))
     }
 
-    /// Begins a new generation, after the store has been synced up to transaction `commit`.
+    /// Makes the journal start over at offset 0 and invalidates its old records. Call this after the store has been
+    /// synced up to transaction `commit`.
     pub(super) fn begin_generation(&mut self, commit: u64) {
         self.seed = seed(self.store_id, commit);
         (self.end, self.records, self.newest) = (0, 0, commit);
     }
 
-    /// Writes and syncs a mark that announces the generation `commit`. Call this before syncing the store.
+    /// Writes and syncs a marker which announces that the store is about to be synced up to transaction `commit`.
+    /// Startup uses the marker to check that the journal belongs to the store. Call this before syncing the store.
     ///
     /// # Errors
-    /// Returns an I/O error, after which the mark may or may not be on disk.
+    /// Returns an I/O error if the write or the sync fails. The marker may or may not be on disk then.
     pub(super) fn write_mark(&mut self, commit: u64) -> io::Result<()> {
         self.write_mark_after(self.end, commit)
     }
@@ -156,12 +163,14 @@ impl Journal {
         Ok(())
     }
 
-    /// Returns the transaction number of the last record, or the generation number if there is no record yet.
+    /// Returns the transaction number of the last record. If there is no record yet, returns the number of the
+    /// transaction that last synced the store.
     pub(super) fn newest(&self) -> u64 {
         self.newest
     }
 
-    /// Returns whether the store should be synced, so that a new generation can begin.
+    /// Returns whether the journal has reached its size or record limit. The store should then be synced, so that the
+    /// journal can start over.
     pub(super) fn is_full(&self) -> bool {
         self.end >= GENERATION_BYTES_SOFT_MAX || self.records >= GENERATION_RECORDS_MAX
     }
@@ -169,7 +178,7 @@ impl Journal {
     /// Appends `record` and syncs it.
     ///
     /// # Errors
-    /// Returns an I/O error, after which the record may or may not be on disk.
+    /// Returns an I/O error if the write or the sync fails. The record may or may not be on disk then.
     pub(super) fn append(&mut self, record: &pb::JournalRecord) -> io::Result<()> {
         let mut buffer = std::mem::take(&mut self.buffer);
         buffer.clear();
@@ -237,7 +246,7 @@ impl Journal {
         false
     }
 
-    /// Returns whether the file holds nothing except what the creation of a store writes.
+    /// Returns whether the journal is unused: the file holds only what was written when the store was created.
     pub(super) fn is_blank(&self) -> bool {
         self.is_blank
     }

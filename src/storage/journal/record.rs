@@ -1,5 +1,5 @@
-//! Encoding of a write-ahead log (journal) record: its length, a checksum that is valid only at its offset and in its
-//! generation, and the message.
+//! Encoding of a write-ahead log (journal) record: its length, a checksum and the protobuf message. The checksum is
+//! valid only at the record's file offset, and only until the journal starts over at the next sync of the store.
 
 use crate::pb::gatehousepb as pb;
 use crate::planted::{Bug, planted};
@@ -9,14 +9,15 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 /// Size in bytes of a record header: length and checksum.
 pub(super) const HEADER_BYTES: usize = 4 + 8;
 
-/// First byte of every record's message: the protobuf tag of the transaction number, which is never 0 and thus never
-/// omitted.
+/// First byte of the protobuf message in every journal record: the tag of the field that holds the transaction number.
+/// That number is never 0, so protobuf never omits the field.
 pub(super) const COMMIT_TAG: u8 = 0x08;
 
 /// Maximum accepted record size in bytes, far above the size of one raft `Ready`.
 pub(super) const RECORD_BYTES_MAX: usize = 1 << 30;
 
-/// Returns the checksum seed for a generation of a store.
+/// Returns the seed for the checksums of journal records. `generation` is the number of the transaction that last
+/// synced the store, so records written before that sync become invalid.
 pub(super) fn seed(store_id: u64, generation: u64) -> u64 {
     xxh3_64_with_seed(&generation.to_be_bytes(), store_id)
 }

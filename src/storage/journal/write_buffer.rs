@@ -1,6 +1,7 @@
-//! The write buffer. A transaction per entry would cost more than applying the entry, so entries that are only in the
-//! write-ahead log (journal), and the writes applied since the last transaction, wait in memory. The next transaction
-//! stores them first. After a crash, the entries are recovered from the journal and applied again.
+//! The write buffer, which avoids a store transaction for each log entry. Such a transaction would cost more than
+//! applying the entry. The buffer holds the log entries that so far are only in the write-ahead log (journal), and the
+//! writes applied since the last transaction. The next transaction stores them first. After a crash, the entries are
+//! recovered from the journal and applied again.
 
 use crate::state::{KvRecord, KvRevision, Meta, Write};
 use crate::storage::blobs::BlobRef;
@@ -9,8 +10,8 @@ use imbl::OrdMap;
 use raft::eraftpb::{Entry, HardState};
 use std::sync::Arc;
 
-/// Maximum number of buffered entries, and of buffered writes. Both limits are below what `node::log` caches in memory,
-/// so that module never needs to read from this buffer.
+/// Maximum number of log entries in the write buffer, and also the maximum number of applied writes in it. `node::log`
+/// caches more than this in memory, so it never needs to read from the write buffer.
 const BUFFERED_MAX: usize = 512;
 /// Maximum total size in bytes of the buffered entries, keys and values.
 const BUFFERED_BYTES_MAX: usize = 1 << 20;
@@ -18,17 +19,18 @@ const BUFFERED_BYTES_MAX: usize = 1 << 20;
 /// Log entries and applied writes that wait in memory for the next store transaction.
 #[derive(Default)]
 pub(in crate::storage) struct WriteBuffer {
-    /// Log entries that continue the log in the store.
+    /// Buffered log entries. They directly follow the last entry in the store's `log` table.
     pub(in crate::storage) entries: Vec<Entry>,
-    /// Blobs to which the journal records of `entries` refer.
+    /// Blobs that hold the data of large buffered log entries. They stay allocated because journal records refer to
+    /// them.
     pub(in crate::storage) held_blobs: Vec<BlobRef>,
     /// The latest hard state.
     pub(in crate::storage) hard_state: Option<HardState>,
-    /// The writes of the applied entries, in order.
+    /// The writes that applying log entries has produced, in order.
     pub(in crate::storage) writes: Vec<Write>,
-    /// The state machine's metadata after `writes`.
+    /// The state machine's metadata as it is after all the buffered writes.
     pub(in crate::storage) state: Option<Meta>,
-    /// The key versions in `writes`, indexed for readers.
+    /// The key versions among the buffered writes, by revision, so that reads can find them.
     pub(in crate::storage) versions: OrdMap<KvRevision, KvRecord>,
     /// Total size in bytes of the buffered entries, keys and values.
     pub(in crate::storage) bytes: usize,
@@ -37,7 +39,8 @@ pub(in crate::storage) struct WriteBuffer {
     pub(in crate::storage) kv_bytes: u64,
     /// Whether a buffered write removes a key version. Only a transaction can tell how much space that frees.
     has_removals: bool,
-    /// View of the `kv` table as of the last transaction, opened by the first reader.
+    /// Cached read-only snapshot of the `kv` table as of the last store transaction. The first read after that
+    /// transaction opens it.
     pub(in crate::storage) table_view: Option<Arc<KvTableView>>,
 }
 
@@ -83,7 +86,7 @@ impl WriteBuffer {
         self.kv_bytes - before
     }
 
-    /// Drops the cached table view, because defragmentation has replaced the store.
+    /// Drops the cached snapshot of the `kv` table. Call this after defragmentation has replaced the store's file.
     pub(in crate::storage) fn reset_table_view(&mut self) {
         self.table_view = None;
     }

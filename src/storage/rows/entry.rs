@@ -29,8 +29,8 @@ pub(in crate::storage) fn entry_row(
     Ok(join(blob, &encode_entry(&without_data)))
 }
 
-/// Decodes the row of a log entry. If its data is in the blob file, returns the entry without data and the blob
-/// reference.
+/// Decodes the row of a log entry. If the entry's data is in the blob file, returns the entry with empty data, together
+/// with the blob reference.
 ///
 /// # Errors
 /// Returns [`StorageError::Corrupt`] if the row is not a valid entry with this `index`.

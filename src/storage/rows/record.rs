@@ -126,7 +126,8 @@ pub(in crate::storage) fn decode_token(row: &[u8]) -> Result<TokenRecord, Storag
     })
 }
 
-/// Encodes a token key with the login index first, so that rows sort in login order.
+/// Encodes the key of a row in the `tokens` table. The log index of the token's login comes first, so that rows sort in
+/// login order.
 pub(in crate::storage) fn encode_token_key(key: &TokenKey) -> [u8; TOKEN_KEY_BYTES] {
     let mut row = [0; TOKEN_KEY_BYTES];
     row[..8].copy_from_slice(&key.index.to_be_bytes());
@@ -206,7 +207,8 @@ pub(in crate::storage) fn decode_member(row: &[u8]) -> Result<MemberRecord, Stor
     })
 }
 
-/// Derives raft's `ConfState` from the members. It is not stored separately, so that the two cannot diverge.
+/// Derives raft's `ConfState` from the member records. The `ConfState` is not stored separately, so that it cannot
+/// diverge from them.
 pub(crate) fn conf_state(members: &BTreeMap<u64, MemberRecord>) -> ConfState {
     let (mut voters, mut learners) = (Vec::new(), Vec::new());
     for (id, member) in members {

@@ -1,9 +1,9 @@
 //! Per-row checksums. redb verifies its pages only when it opens a file, so a page that is corrupted while the member
 //! runs would otherwise be served unnoticed.
 //!
-//! Each stored row is followed by 8 bytes, big-endian: the XXH3 of the row, seeded with the XXH3 of the key as redb
-//! stores it, seeded with the XXH3 of the table name. A row therefore also fails the check under another key or in
-//! another table.
+//! Each stored row is followed by its XXH3 hash, as 8 big-endian bytes. The seed of that hash is the hash of the row's
+//! key as redb stores it, which in turn is seeded with the hash of the table name. A row therefore also fails the check
+//! under another key or in another table.
 
 use crate::storage::StorageError;
 use crate::storage::panic_guard::PanicGuard;
@@ -59,7 +59,7 @@ impl RowKey for &'static [u8] {
     }
 }
 
-/// Appends the checksum for storing `row` under `key` in `table`.
+/// Returns `row` with its checksum appended. The checksum also covers `key` and the name of `table`.
 pub(in crate::storage) fn append_checksum<K: RowKey>(
     table: ChecksummedTable<K>,
     key: &K::SelfType<'_>,
@@ -96,7 +96,8 @@ fn checksum<K: RowKey>(table: ChecksummedTable<K>, key: &K::SelfType<'_>, row: &
     xxh3_64_with_seed(row, key_seed)
 }
 
-/// Copies `table`, if it exists, and verifies its rows as rows of `checksum_table`.
+/// Copies `table`, if it exists, and verifies the checksum of each row. `checksum_table` is the table whose name the
+/// checksums cover. It differs from `table` only for the temporary tables of an incoming snapshot.
 ///
 /// # Errors
 /// Returns [`StorageError::Corrupt`] if a checksum does not match or the row counts differ. A damaged page must not

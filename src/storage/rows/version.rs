@@ -36,8 +36,8 @@ pub(in crate::storage) fn encode_version(
     Ok(join(blob, &encode_kv(&without_value)))
 }
 
-/// Decodes the row of a key version. If its value is in the blob file, returns the record without a value and the blob
-/// reference.
+/// Decodes the row of a key version. If the value is in the blob file, returns the record with an empty value, together
+/// with the blob reference.
 ///
 /// # Errors
 /// Returns [`StorageError::Corrupt`] if the row cannot be decoded.
@@ -66,8 +66,9 @@ pub(in crate::storage) fn read_version(
     }
 }
 
-/// Builds a self-contained row, as sent in snapshots, from `rest` and the value at `blob`. Without `blobs`, the value
-/// is replaced by zeros of the same length.
+/// Builds a row that contains its value instead of a blob reference, as snapshots send it. `rest` holds the row's other
+/// encoded fields, and the value is read from `blob`. If `blobs` is `None`, the value is replaced by zeros of the same
+/// length.
 ///
 /// # Errors
 /// Fails in the same cases as [`read_version`].

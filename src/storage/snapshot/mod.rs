@@ -1,5 +1,5 @@
-//! Snapshots: the replicated state as rows, for another member. A snapshot holds everything in the store except the log
-//! and member-specific data.
+//! Snapshots of the replicated state, which are sent to another member as table rows. A snapshot holds everything in
+//! the store except the raft log and member-specific data.
 //!
 //! The state machine lives in the store, so a snapshot is not a file but a read transaction. Later commits are not
 //! visible in it.
@@ -29,7 +29,7 @@ use std::sync::Arc;
 /// `gatehousepb.SnapshotTable`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum RowTable {
-    /// The `state` row of the `meta` table.
+    /// The row of the `meta` table that holds the state machine's metadata.
     State = 1,
     Users = 2,
     Roles = 3,
@@ -54,7 +54,7 @@ impl RowTable {
     ];
 }
 
-/// One self-contained row of a snapshot, including its checksum.
+/// One encoded row of a snapshot, including its checksum. It holds its value inline and never refers to the blob file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct RawRow {
     /// The table that the row belongs to.
@@ -154,12 +154,12 @@ impl SnapshotKey for (i64, i64) {
     }
 }
 
-/// A read-only view of the replicated state as of one commit.
+/// A read-only snapshot of the replicated state as of one store transaction.
 pub(crate) struct Snapshot {
     store: ReadTransaction,
     blobs: BlobReader,
-    /// Keeps the database open, because closing it would end the transaction. Declared after `store`, so that it is
-    /// dropped later.
+    /// Keeps the database open, because closing it would end the read transaction. The field is declared after `store`,
+    /// so that it is dropped later.
     _store_file: Arc<StoreFile>,
     health: StoreHealth,
     /// Last applied index.
@@ -171,8 +171,8 @@ pub(crate) struct Snapshot {
 }
 
 impl Storage {
-    /// Takes a snapshot of the current replicated state. While it is held, the store cannot reuse the space of rows
-    /// that change.
+    /// Takes a snapshot of the current replicated state. While the snapshot exists, the store cannot reuse the space of
+    /// rows that are changed or removed.
     ///
     /// # Errors
     /// Returns a [`StorageError`] if the write buffer cannot be flushed or the store cannot be read.
@@ -198,7 +198,7 @@ impl Storage {
 }
 
 impl Snapshot {
-    /// Reads the state without its key versions.
+    /// Reads the snapshot's replicated state, except for the key versions in the `kv` table.
     fn without_versions(&self) -> Result<Image, StorageError> {
         self.health.guard(|| {
             let state = MetaTable::open(&self.store)?.row(STATE_KEY)?;
@@ -206,8 +206,8 @@ impl Snapshot {
         })
     }
 
-    /// Reads rows from `cursor` until their size reaches `bytes_soft_max`, and at least one if any is left. Also returns
-    /// the position after them, or `None` at the end of the snapshot.
+    /// Reads the rows after `cursor` until their total size reaches `bytes_soft_max`. At least one row is read if any
+    /// is left. Also returns the position after the last row read, or `None` at the end of the snapshot.
     ///
     /// # Errors
     /// Returns [`StorageError::Corrupt`] if a row fails its checksum, so that a corrupt row is never sent.
@@ -276,7 +276,8 @@ impl Snapshot {
         Ok((batch.rows, next))
     }
 
-    /// Adds the `state` row, the only row of `meta` that is replicated rather than member-specific.
+    /// Adds the state machine's metadata to `batch`. It is the only row of the `meta` table that is replicated rather
+    /// than member-specific.
     fn state_row(&self, after: Option<&[u8]>, batch: &mut RowBatch) -> Result<(), StorageError> {
         if after.is_none()
             && let Some(row) = self.store.open_table(META)?.get(STATE_KEY)?

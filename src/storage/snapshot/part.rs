@@ -1,13 +1,15 @@
-//! Wire format of a snapshot part: its rows as protobuf, and the checksum that chains it to the previous parts.
+//! Wire format of one part of a snapshot transfer: its rows as protobuf, and a running checksum over this part and all
+//! earlier ones.
 
 pub(crate) use super::{RawRow, RowTable};
 use crate::pb::gatehousepb as pb;
 use xxhash_rust::xxh3::Xxh3;
 
-/// Initial value of the chained checksum, before the first part.
+/// Initial value of the running checksum over a snapshot's parts.
 pub(crate) const CHECKSUM_START: u64 = 0;
 
-/// Extends the chained checksum `before` with `rows`. The result depends on the contents and order of all rows so far.
+/// Returns the running checksum after `rows`, given its value `before` them. The result depends on the contents and
+/// order of all rows so far.
 pub(crate) fn checksum(before: u64, rows: &[RawRow]) -> u64 {
     let mut hash = Xxh3::with_seed(before);
     for row in rows {

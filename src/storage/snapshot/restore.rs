@@ -24,7 +24,8 @@ pub enum RestoreError {
 
 impl Storage {
     /// Replaces the state of this store with that of `backup`, as the initial state of a cluster of `members`. The
-    /// result is durable after the disk's next barrier, and no member may start from the store before that.
+    /// result is durable once the caller has awaited `Disk::barrier`, which waits for pending syncs to complete. No
+    /// member may start from the store before that.
     ///
     /// # Errors
     /// Returns a [`RestoreError`] if the backup cannot be read or the store cannot be written.
@@ -58,8 +59,8 @@ impl Storage {
         Ok(())
     }
 
-    /// Runs `change` in its own deferred transaction. This is meant for staged rows, which need not be durable because
-    /// startup removes them.
+    /// Runs `change` in its own transaction, which is committed without a disk sync. This is meant for the rows of a
+    /// snapshot that is not installed yet. They need not be durable, because startup removes them.
     ///
     /// # Errors
     /// Returns the error of `change`, or [`StorageError::Failed`] on a disk error.
@@ -72,7 +73,8 @@ impl Storage {
         transaction.commit().map(drop)
     }
 
-    /// Installs the staged rows as the state, like a snapshot from a leader.
+    /// Makes the backup's rows, which are in temporary tables so far, the store's state. This works like installing a
+    /// snapshot from a leader.
     fn install_restored(
         &self,
         meta: Meta,

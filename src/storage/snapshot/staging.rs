@@ -1,6 +1,6 @@
-//! Staging of an incoming snapshot. Its rows go into separate tables, over any number of transactions, and have no
-//! effect until the single install transaction swaps them in. Startup removes any staged rows, because the state of
-//! their transfer is lost.
+//! Staging of an incoming snapshot. Its rows are written to temporary tables, the *staging tables*, over any number of
+//! transactions. They have no effect until a single transaction installs them in place of the live tables. Startup
+//! removes any staged rows, because an interrupted transfer cannot be resumed.
 
 use super::{RawRow, RowTable, SnapshotKey};
 use crate::planted::{Bug, planted};
@@ -33,7 +33,7 @@ const MEMBERS_STAGED: ChecksummedTable<u64> = TableDefinition::new("staged_membe
 const V2_STAGED: ChecksummedTable<&[u8]> = TableDefinition::new("staged_v2");
 
 impl Storage {
-    /// Removes any rows that were staged before the restart.
+    /// Removes the rows of any snapshot that was received before the restart but not installed.
     pub(in crate::storage) fn clear_staging(&self) -> Result<(), StorageError> {
         let left_over = self.health.guard(|| {
             let store = self.store_file().database.begin_read()?;
@@ -49,7 +49,7 @@ impl Storage {
     }
 }
 
-/// Copies the staged tables into the new store during defragmentation.
+/// Copies the temporary tables of an incoming snapshot into the new store file during defragmentation.
 pub(in crate::storage) fn copy_staged(
     from: &ReadTransaction,
     to: &WriteTransaction,
@@ -65,7 +65,8 @@ pub(in crate::storage) fn copy_staged(
 }
 
 impl WriteTables<'_> {
-    /// Starts staging a snapshot, and discards any previously staged one.
+    /// Prepares the temporary tables for an incoming snapshot, and discards any earlier snapshot that was not
+    /// installed.
     ///
     /// # Errors
     /// Returns [`StorageError::Failed`] on a disk error.
@@ -89,7 +90,7 @@ impl WriteTables<'_> {
         })
     }
 
-    /// Removes the staged tables.
+    /// Removes the temporary tables of an incoming snapshot.
     ///
     /// # Errors
     /// Returns [`StorageError::Failed`] on a disk error.
@@ -108,7 +109,8 @@ impl WriteTables<'_> {
         })
     }
 
-    /// Writes `rows` to the staged tables.
+    /// Writes `rows` of an incoming snapshot to the temporary tables, where they have no effect until the snapshot is
+    /// installed.
     ///
     /// # Errors
     /// Returns [`StorageError::NotARow`] if a row has an invalid key or checksum, and [`StorageError::Failed`] on a
@@ -147,7 +149,8 @@ impl WriteTables<'_> {
         })
     }
 
-    /// Stages key versions, and moves their large values to the blob file.
+    /// Writes key versions of an incoming snapshot to their temporary table, and stores their large values in the blob
+    /// file.
     fn stage_versions(&self, rows: &[RawRow]) -> Result<(), StorageError> {
         let is_small = |row: &RawRow| row.value.len() < BLOB_BYTES_MIN;
         if rows.iter().all(is_small) {
@@ -187,11 +190,11 @@ impl WriteTables<'_> {
         Ok(())
     }
 
-    /// Replaces the replicated state with the staged snapshot and empties the log. Returns the new state, read back
-    /// from the tables.
+    /// Replaces the replicated state with the received snapshot in the temporary tables, and empties the raft log.
+    /// Returns the new state, read back from the tables.
     ///
     /// # Errors
-    /// Returns [`StorageError::Corrupt`] if the staged state cannot be read or does not match `snapshot`. The caller
+    /// Returns [`StorageError::Corrupt`] if the received state cannot be read or does not match `snapshot`. The caller
     /// must then drop the transaction.
     pub(crate) fn install(&mut self, snapshot: &SnapshotMetadata) -> Result<Image, StorageError> {
         let meta = self.swap_in_staged(snapshot)?;
@@ -207,8 +210,8 @@ impl WriteTables<'_> {
         Ok(image)
     }
 
-    /// Installs the staged snapshot like [`WriteTables::install`], but returns only the new metadata instead of reading the
-    /// state back.
+    /// Installs the received snapshot like [`WriteTables::install`], but returns only the state machine's new metadata
+    /// instead of reading the whole state back.
     ///
     /// # Errors
     /// Fails in the same cases as [`WriteTables::install`].

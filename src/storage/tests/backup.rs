@@ -140,8 +140,9 @@ fn restore_recovers_everything_except_tokens_members_and_v2() {
     assert_eq!(State::restore(after.clone()).meta(), after.meta);
 }
 
-/// Builds an etcd database with the given versions of the key `k`, by revision. `Some(true)` is a put, `Some(false)` a
-/// deletion, and `None` a revision bump marker.
+/// Builds an etcd database file with the history of the key `k`. Each element of `versions` is a revision and its
+/// change: `Some(true)` is a put, `Some(false)` is a deletion, and `None` is the marker that `etcdutl snapshot restore
+/// --bump-revision` writes.
 fn database(versions: &[(i64, Option<bool>)], compaction: i64, format: u32) -> Vec<u8> {
     let revision_key = |main: i64| [&main.to_be_bytes()[..], b"_", &[0; 8]].concat();
     let mut pages = PageWriter::new(4096);
@@ -237,7 +238,8 @@ fn backup_with_revision_gap_or_newer_format_is_rejected() {
     }
 }
 
-/// The checksum is removed, so damage can be detected only through inconsistencies within the file.
+/// The test removes the snapshot's trailing SHA-256, so the reader can detect damage only through inconsistencies
+/// within the file.
 #[test]
 fn reading_a_damaged_etcd_snapshot_never_panics() {
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/testdata/etcd/3.6.db");

@@ -15,7 +15,8 @@ fn at(main: i64) -> KvRevision {
     KvRevision { main, sub: 0 }
 }
 
-/// Returns a large log entry whose value starts at byte 10, and the write that applying it produces.
+/// Returns a large log entry whose data contains a value from byte 10 on. Also returns the write that applying the
+/// entry produces.
 fn put(index: u64, fill: u8) -> (Entry, Write) {
     let mut data = vec![fill; LARGE + 20];
     data[..10].fill(0);
@@ -230,7 +231,8 @@ fn defragmentation_shrinks_the_blob_file() {
     kept(&storage);
 }
 
-/// Apply refers to the entry's blob instead of writing the value again, and defragmentation moves that blob.
+/// The applied value refers to the blob of its log entry instead of being written again, and defragmentation moves that
+/// blob before the entry is applied.
 #[test]
 fn entry_applied_after_defragmentation_keeps_its_value() {
     let files = MemberFiles::default();

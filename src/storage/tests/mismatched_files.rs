@@ -118,7 +118,8 @@ fn blob_file_older_than_the_store_is_rejected() {
     drop(files.open());
 }
 
-/// The record is long enough to reach the mark. Once the record is torn, only the mark ties the journal to its store.
+/// The first record is long enough to overwrite the marker that identifies the journal's store. If the record is then
+/// torn, startup needs that marker to accept the journal.
 #[test]
 fn torn_first_record_does_not_destroy_the_generation_mark() {
     let files = MemberFiles::default();

@@ -1,5 +1,5 @@
-//! Tests of the store: data survives reopening, and a foreign or corrupt store is rejected. The file is long because it
-//! also holds the fixtures that its submodules share.
+//! Tests of the store: data survives reopening, and a store that is corrupt or belongs to another member is rejected.
+//! The file is long because it also holds the fixtures that its submodules share.
 
 mod backup;
 mod blobs;
@@ -354,7 +354,7 @@ fn reopened_store_restores_the_same_state() {
     assert_eq!(storage.reader().unwrap().value(first).unwrap(), value);
 }
 
-/// Returns operations that produce at least one write of every kind, and one removal.
+/// Returns operations that, when applied, produce every kind of store write at least once, including a removal.
 fn ops() -> Vec<Op> {
     let put = |key: &str, value: &str| {
         Op::Put(Put {

@@ -9,7 +9,7 @@ use raft::eraftpb::{Entry, HardState};
 const SEEDS: u64 = 300;
 const BOOTS: u64 = 12;
 
-/// State of one run: its RNG, the entries that must survive, and statistics.
+/// State of the power cut test for one seed: its RNG, the log entries that must survive, and statistics.
 #[derive(Default)]
 struct PowerCutRun {
     rng_state: u64,
@@ -25,8 +25,8 @@ impl PowerCutRun {
         self.rng_state % limit
     }
 
-    /// Generates entries after index `last`. Some batches are so large that their write-ahead log (journal) record
-    /// extends beyond the mark.
+    /// Generates a batch of log entries after index `last`. Some batches are so large that their write-ahead log
+    /// (journal) record would overwrite the marker that identifies the journal's store.
     fn entries(&mut self, last: u64) -> Vec<Entry> {
         let count = match self.below(8) {
             0 => 200,
@@ -35,7 +35,7 @@ impl PowerCutRun {
         entries(last + 1..=last + count, 1)
     }
 
-    /// Opens the store and writes a random number of batches, or until the power fails.
+    /// Opens the store and writes a random number of batches of log entries. Stops early if the power fails.
     async fn boot(&mut self, disk: &Disk) -> Result<(), StorageError> {
         let (store, journal, blobs) = (disk.backend(), disk.journal(), disk.blobs());
         let failed = |error| StorageError::from(redb::Error::Io(error));

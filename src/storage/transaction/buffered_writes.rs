@@ -1,5 +1,5 @@
-//! Writes that need no store transaction. The write-ahead log (journal) makes entries durable, and their effects wait
-//! in the write buffer for the next transaction.
+//! Writes that need no store transaction. Log entries are made durable in the write-ahead log (journal). The entries
+//! and the results of applying them then wait in the in-memory write buffer for the next transaction.
 
 use crate::pb::gatehousepb as pb;
 use crate::state::{Meta, Write};
@@ -14,12 +14,13 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 impl Storage {
-    /// Appends `entries` and the hard state to the journal, and buffers them for the next transaction. As with a
-    /// [`Durability::Journaled`] transaction, they are durable after the disk's next barrier, but [`Storage::entries`]
-    /// does not see them until they are stored.
+    /// Appends `entries` and the hard state to the write-ahead log (journal), and buffers them for the next
+    /// transaction. As with a [`Durability::Journaled`] transaction, they are durable once the caller has awaited
+    /// `Disk::barrier`, which waits for pending syncs to complete. [`Storage::entries`] does not return them until a
+    /// transaction has stored them.
     ///
-    /// Returns the commit number. Returns `None` and does nothing if the journal or the write buffer is full, in which
-    /// case the caller must use a transaction.
+    /// Returns the transaction number given to the journal record. Returns `None` and does nothing if the journal or
+    /// the write buffer is full. The caller must then use a transaction.
     ///
     /// # Errors
     /// Returns [`StorageError::Failed`] on a disk error. Whether the entries are in the journal is then unknown.
@@ -49,7 +50,8 @@ impl Storage {
         Ok(Some(number))
     }
 
-    /// Encodes `entries` for a journal record. Also returns the blobs that they refer to, which have been synced.
+    /// Encodes `entries` for a journal record. If they are large, their data is written and synced to the blob file
+    /// instead, and the references to those blobs are returned too.
     fn encode_for_journal(
         &self,
         entries: &[Entry],
@@ -66,15 +68,16 @@ impl Storage {
         Ok((encoded, blobs.into_held_refs()))
     }
 
-    /// Buffers the writes of an applied entry. New readers see them immediately, and the next transaction stores them.
-    /// Call [`Storage::buffer_applied_state`] before that transaction begins.
+    /// Buffers the writes of an applied log entry. Readers created afterwards see them immediately, and the next
+    /// transaction stores them. Call [`Storage::buffer_applied_state`] before that transaction begins.
     pub(crate) fn buffer_writes(&self, writes: &[Write]) {
         let bytes = self.shared.write_buffer().add_writes(writes);
         self.shared.kv_bytes.fetch_add(bytes, Ordering::Relaxed);
     }
 
-    /// Buffers the state machine's metadata, including the applied index, and the hard state whose commit index covers
-    /// it. Flushes the write buffer if it is full, and returns whether it did.
+    /// Buffers the state machine's metadata, which includes the applied index, together with a hard state whose commit
+    /// index is at least that applied index. Flushes the write buffer if it is full, and returns whether it was
+    /// flushed.
     ///
     /// # Errors
     /// Returns [`StorageError::Failed`] on a disk error.
@@ -94,7 +97,7 @@ impl Storage {
         Ok(!has_room)
     }
 
-    /// Stores the contents of the write buffer in a deferred transaction.
+    /// Stores the contents of the write buffer in a transaction that is committed without a disk sync.
     ///
     /// # Errors
     /// Returns [`StorageError::Failed`] on a disk error.
@@ -102,8 +105,8 @@ impl Storage {
         self.begin(Durability::Deferred)?.commit().map(drop)
     }
 
-    /// Planted bug: syncs the current applied index with the revision of the last transaction, and leaves the later
-    /// writes in the buffer.
+    /// Planted bug: makes the current applied index durable without the writes that led to it. The writes stay in the
+    /// write buffer, and the stored revision remains that of the previous transaction.
     pub(crate) fn planted_sync_without_writes(&self) -> Result<u64, StorageError> {
         let mut buffer = self.shared.write_buffer();
         let (writes, state) = (std::mem::take(&mut buffer.writes), buffer.state);

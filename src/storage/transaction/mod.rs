@@ -29,13 +29,15 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 /// The durability of a store transaction's commit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Durability {
-    /// The store is synced. The commit is durable after the disk's next barrier.
+    /// The store's file is synced. The commit is durable once the caller has awaited `Disk::barrier`, which waits for
+    /// pending syncs to complete.
     Synced,
-    /// New entries and the hard state are synced to the write-ahead log (journal) and are durable after the disk's next
-    /// barrier. All other changes are deferred. If the journal is full, the store is synced instead.
+    /// Only new log entries and the hard state are synced, to the write-ahead log (journal). They are durable once the
+    /// caller has awaited `Disk::barrier`, which waits for pending syncs to complete. All other changes become durable
+    /// with the next sync of the store. If the journal is full, the store is synced instead.
     Journaled,
-    /// The commit is visible immediately and becomes durable with the next synced commit. Use it for data that can be
-    /// rebuilt from the log.
+    /// Nothing is synced. The commit is visible immediately and becomes durable with the next sync of the store. Use
+    /// this for data that can be rebuilt from the raft log.
     Deferred,
 }
 
@@ -62,9 +64,9 @@ pub(super) struct SharedWriteState {
     pub(super) last_commit: Arc<AtomicU64>,
     /// Total size in bytes of all key versions.
     pub(super) kv_bytes: Arc<AtomicU64>,
-    /// The journal, locked only by the single writer.
+    /// The write-ahead log (journal). Only the single writer locks it.
     pub(super) journal: Arc<Mutex<Journal>>,
-    /// Entries and writes that wait for the next transaction.
+    /// Log entries and applied writes that wait in memory for the next transaction.
     pub(super) write_buffer: Arc<Mutex<WriteBuffer>>,
     /// The blob file, which holds large values.
     pub(super) blobs: BlobFile,
@@ -132,7 +134,7 @@ impl Transaction {
         tables.put_write_buffer(&self.shared.write_buffer())
     }
 
-    /// Returns access to the tables. Drop it before calling [`Transaction::commit`].
+    /// Returns a handle for writing to the tables. Drop the handle before calling [`Transaction::commit`].
     pub(crate) fn tables(&self) -> WriteTables<'_> {
         WriteTables {
             transaction: &self.inner,
@@ -223,7 +225,7 @@ pub(crate) struct WriteTables<'t> {
 }
 
 impl<'t> WriteTables<'t> {
-    /// Initialises a new store with its owner, its founding members and empty tables.
+    /// Initialises a new store with its cluster id and member id, the cluster's initial members, and empty tables.
     pub(super) fn create(&mut self, identity: &StoreIdentity<'_>) -> Result<(), StorageError> {
         self.put_format()?;
         self.put_number(CLUSTER_KEY, identity.cluster_id)?;
@@ -275,10 +277,11 @@ impl<'t> WriteTables<'t> {
         self.put_meta_row(STATE_KEY, &record::encode_meta(meta))
     }
 
-    /// Appends `entries` to a log that ends at `last_index`. If they overlap the log, they replace the conflicting
-    /// entries from their first index on.
+    /// Appends `entries` to a log that ends at `last_index`. If they overlap the log, they replace all existing entries
+    /// from their first index on.
     ///
-    /// If stale entries after the new ones were removed, returns the first such index. The last one is `last_index`.
+    /// If the old log extended beyond the new entries, the rest of it is removed, and the index of the first removed
+    /// entry is returned.
     pub(crate) fn append(
         &mut self,
         entries: &[Entry],
@@ -437,7 +440,8 @@ impl<'t> WriteTables<'t> {
     }
 }
 
-/// Releases the blob of a removed log row. If the row is damaged, its blob stays allocated until the next start.
+/// Releases the blob that a removed row of the `log` table refers to. If the row is damaged, the blob stays allocated
+/// until the member restarts.
 pub(super) fn release_entry_blob(blobs: &RefCell<BlobChange>, index: u64, row: &[u8]) {
     let row = verify_checksum(LOG, &index, row).and_then(split);
     if let Ok((Some(blob), _)) = row {

@@ -9,14 +9,14 @@ use raft::eraftpb::Entry;
 use std::sync::atomic::Ordering;
 
 impl Storage {
-    /// Applies `records` to the store in one synced transaction. `has_witness` is whether the store has a valid witness
-    /// blob.
+    /// Applies the journal's `records` to the store in one transaction, and syncs the store. `has_witness` is whether
+    /// the store has a valid reference to the blob by which startup detects an outdated copy of the blob file.
     ///
-    /// The transaction is made even if there are no records. Each start thus begins a new journal generation, so that
-    /// an older copy of the store cannot be mistaken for the one that the journal continues.
+    /// The transaction is made even if there are no records. The journal thus starts over at every startup, and no
+    /// longer matches any copy of the store that was taken earlier.
     ///
     /// # Errors
-    /// Returns [`StorageError::Corrupt`] if the records do not continue the store's log.
+    /// Returns [`StorageError::Corrupt`] if there is a gap between the store's raft log and the entries in the records.
     pub(in crate::storage) fn replay(
         &self,
         records: &[pb::JournalRecord],

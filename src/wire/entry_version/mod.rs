@@ -13,11 +13,13 @@ use std::collections::BTreeMap;
 use std::sync::LazyLock;
 use table::FIELD_VERSIONS;
 
-/// The version table's entry for one protobuf field or enum value.
+/// Version information for one protobuf field or enum value of a log entry: the cluster version that introduced it, and
+/// its type.
 #[derive(Clone, Copy)]
 struct FieldVersion {
     since: Version,
-    /// Name of the field's message or enum type, if its contents must be inspected too.
+    /// Name of the field's message or enum type, if the fields or values of that type must be checked for their
+    /// versions too.
     nested_type: Option<&'static str>,
 }
 
@@ -57,8 +59,8 @@ fn required_by_message(message: &str, mut rest: &[u8]) -> Version {
     needed
 }
 
-/// Looks up a field or enum value by its number. A number that is not in the table came from a client, and every
-/// version accepts it unchanged.
+/// Looks up a field or enum value of `type_name` by its number. Returns `None` if the number is not in the table. Such
+/// a number can only have come from a client's request, and every server version accepts it unchanged.
 fn lookup_field(type_name: &str, number: u64) -> Option<FieldVersion> {
     static FIELDS: LazyLock<BTreeMap<(&str, u64), FieldVersion>> = LazyLock::new(|| {
         let rows = FIELD_VERSIONS.iter();
@@ -68,7 +70,7 @@ fn lookup_field(type_name: &str, number: u64) -> Option<FieldVersion> {
     FIELDS.get(&(type_name, number)).copied()
 }
 
-/// Parses one row of the version table.
+/// Parses one row of the table that lists which cluster version introduced each protobuf field.
 fn parse_row(
     since: Version,
     type_name: &'static str,

@@ -1,6 +1,6 @@
-//! The cluster version that introduced each protobuf field and enum value of a log entry. This table alone decides
-//! which entries must wait for the cluster version. Every addition to a message in `proto/` that an entry can contain
-//! needs an item here, which a test enforces.
+//! The cluster version that introduced each protobuf field and enum value of a log entry. This table alone determines
+//! the minimum cluster version at which an entry may be proposed. Every addition to a message in `proto/` that an entry
+//! can contain needs an item here, which a test enforces.
 //!
 //! A row has a version, a message or enum name, and the items that the version added. An item is `name=number`,
 //! followed by `:TYPE` if the field's contents must be inspected too.

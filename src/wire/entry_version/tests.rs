@@ -1,4 +1,4 @@
-//! Tests that the version table covers every field that a log entry can contain.
+//! Tests that the table of field versions covers every protobuf field that a log entry can contain.
 
 use super::required_version;
 use super::table::FIELD_VERSIONS;
@@ -7,8 +7,8 @@ use crate::state::{Caller, Command, Op, Put, Txn, TxnOp, Version};
 use crate::wire::entry::encode;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Parses the `.proto` files of log entries. Returns the fields or values of every message and enum, in the notation of
-/// the version table.
+/// Parses the `.proto` files that define log entries. Returns the fields or values of every message and enum, as
+/// `name=number` items like those in `FIELD_VERSIONS`.
 fn protos() -> BTreeMap<String, BTreeSet<String>> {
     let files = [
         include_str!("../../../proto/internal.proto"),

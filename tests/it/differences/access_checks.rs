@@ -102,8 +102,9 @@ fn is_denied_only_by_gatehouse(difference: &ResponseDiff<'_>) -> bool {
     denied(DENIED) || denied(USER_EMPTY)
 }
 
-/// Explains the `grant-without-keys` row: etcd stores a grant whose range can hold no key, so the resync revokes it
-/// there. If the role does not exist, etcd reports that and stores nothing.
+/// Recognises the `grant-without-keys` difference of `docs/differences.md`: etcd stores a permission whose key range is
+/// empty, while Gatehouse rejects it. The returned action revokes that permission on etcd. If the role does not exist,
+/// etcd has stored nothing, and no action is needed.
 fn explain_empty_grant(difference: &ResponseDiff<'_>) -> Option<Resync> {
     let Request::RoleGrantPermission(grant) = &difference.step.request else {
         return None;

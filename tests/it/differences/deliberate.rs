@@ -240,8 +240,9 @@ fn permissions_at(response: &pb::AuthRoleGetResponse, key: &[u8]) -> String {
     at_key.map(one).collect::<Vec<_>>().join(", ")
 }
 
-/// Explains the `grant-again` row: etcd lists a range twice, while Gatehouse keeps only the last grant. The resync
-/// revokes the range on etcd and grants it again as Gatehouse has it.
+/// Recognises the `grant-again` difference of `docs/differences.md`: after a key range is granted twice, etcd lists it
+/// twice, while Gatehouse keeps only the last grant. The returned action revokes the range on etcd and then grants it
+/// as Gatehouse has it.
 fn explain_repeated_grant(difference: &ResponseDiff<'_>) -> Option<Resync> {
     let etcd = difference.etcd.permissions.as_ref()?;
     let ours = difference.ours.permissions.as_ref()?;

@@ -1,7 +1,7 @@
 //! Parser for the tables in `docs/differences.md`.
 //!
-//! A row begins with its name in a code span. The first code span in a server's cell is that server's result. In etcd's
-//! cell, `since` and `before` name the releases that give this result.
+//! Each table row begins with its name in backticks. In each server's cell, the first text in backticks is that
+//! server's result. In etcd's cell, the words `since` and `before` introduce the releases that give this result.
 
 use crate::etcd::EtcdVersion;
 

@@ -1,5 +1,5 @@
-//! Common setup for the checks of `docs/differences.md`: one server with auth enabled and exactly two users, the
-//! administrator `root` and `alice`, who may read and write `[a, c)`.
+//! Common setup for the checks of `docs/differences.md`: one server with auth enabled and exactly two users. `root` is
+//! the administrator, and `alice` may read and write the key range `[a, c)`.
 
 use super::requests::{grant, role_add, user_add, user_grant};
 use crate::client::Client;

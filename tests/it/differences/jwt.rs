@@ -56,8 +56,8 @@ pub(super) static ROWS: &[RowCheck] = &[
     },
 ];
 
-/// Applies `change` to the claims of alice's JWT, signs it again with the valid key, and returns the result of a read
-/// with it.
+/// Applies `change` to the claims of alice's JWT and signs it again with the valid signing key. Returns the result of a
+/// read that sends the modified JWT.
 async fn read_with_claims(fixture: &AuthFixture, change: impl Fn(&mut Value)) -> String {
     let token = fixture.anonymous.login("alice", "alicepw").await.unwrap();
     let claims = BASE64.decode(token.split('.').nth(1).unwrap()).unwrap();

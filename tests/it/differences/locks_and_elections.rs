@@ -60,7 +60,8 @@ async fn grant(client: &Client) -> i64 {
     client.lease_grant(grant).await.unwrap().id
 }
 
-/// Sends Lock, Campaign and Leader without permission and without a token, and returns the distinct status codes.
+/// Calls the Lock, Campaign and Leader RPCs, first as a user without permission and then without a token. Returns the
+/// distinct gRPC status codes of the errors.
 async fn denial_codes(fixture: &AuthFixture) -> String {
     let mut codes = Vec::new();
     for (client, text) in [

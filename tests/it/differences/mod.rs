@@ -23,18 +23,21 @@ use fixture::AuthFixture;
 use std::collections::BTreeSet;
 use std::pin::Pin;
 
-/// Check for one row of `docs/differences.md`.
+/// Test for one of the differences from etcd that are listed in the tables of `docs/differences.md`.
 pub(crate) struct RowCheck {
-    /// Name of the row in the document.
+    /// Name of the row in `docs/differences.md` that describes the difference.
     pub(crate) id: &'static str,
-    /// Function that makes the row's calls and returns the result in the wording that the document uses.
+    /// Function that makes the calls which show the difference. It returns the server's result in the wording of
+    /// `docs/differences.md`.
     run: for<'g> fn(&'g AuthFixture) -> RowFuture<'g>,
-    /// Classifier for the differential test. If this row explains a difference, the function returns how to bring both
-    /// servers back to the same state. The field is `None` if no random call can hit this row.
+    /// Function that the differential test calls when etcd and Gatehouse respond differently. If this documented
+    /// difference is the cause, the function returns how to bring both servers back to the same state. The field is
+    /// `None` if the test's random calls cannot trigger this difference.
     pub(crate) explains: Option<fn(&ResponseDiff<'_>) -> Option<Resync>>,
 }
 
-/// Future that resolves to the result of a row's calls, in the wording that the document uses.
+/// Future that runs the check for one row of `docs/differences.md`. It resolves to the server's result, in the wording
+/// of that document.
 type RowFuture<'g> = Pin<Box<dyn Future<Output = String> + 'g>>;
 
 /// Pair of differing responses from etcd and Gatehouse to the same call.
@@ -49,7 +52,8 @@ pub(crate) struct ResponseDiff<'a> {
 }
 
 impl ResponseDiff<'_> {
-    /// Whether the etcd under test predates a change that shipped in `releases`, a slash-separated list of versions.
+    /// Whether the etcd under test predates a change. `releases` lists the first releases that have the change,
+    /// separated by slashes.
     fn is_before(&self, releases: &str) -> bool {
         let releases: Option<Vec<EtcdVersion>> =
             releases.split('/').map(EtcdVersion::parse).collect();
@@ -58,7 +62,7 @@ impl ResponseDiff<'_> {
     }
 }
 
-/// Action that brings both servers back to the same state after an explained difference.
+/// Action that brings etcd and Gatehouse back to the same state after a call on which they differ in a documented way.
 pub(crate) enum Resync {
     /// No action is needed, because the servers still have the same state.
     Nothing,
@@ -71,7 +75,7 @@ pub(crate) enum Resync {
 }
 
 impl RowCheck {
-    /// Returns the checks that run on servers with default flags, which excludes the JWT and v2 rows.
+    /// Returns the checks that run on servers with default flags. This excludes the checks for JWTs and for the v2 API.
     pub(crate) fn all() -> impl Iterator<Item = &'static RowCheck> {
         deliberate::ROWS
             .iter()
@@ -120,8 +124,8 @@ fn every_documented_difference_has_a_check_and_matches_both_servers() {
     );
 }
 
-/// Starts Gatehouse and etcd with `flags`, runs the checks in `rows` on both, and returns each mismatch with the
-/// document.
+/// Starts Gatehouse and etcd with `flags`, and runs the checks in `rows` on both. Returns a description of each result
+/// that contradicts `docs/differences.md`.
 fn check_rows(
     documented: &[DocumentedRow],
     rows: impl Iterator<Item = &'static RowCheck>,

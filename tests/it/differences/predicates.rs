@@ -5,7 +5,7 @@ use bytes::Bytes;
 use gatehouse::pb::etcdserverpb as pb;
 use pb::request_op::Request as Op;
 
-/// Whether the request contains a range that can hold no key.
+/// Whether the request contains an empty key range, that is, one in which no key can exist.
 pub(super) fn has_empty_range(request: &Request) -> bool {
     match request {
         Request::Range(range) => is_empty_range(&range.key, &range.range_end),
@@ -33,7 +33,7 @@ pub(super) fn is_empty_txn(request: &Request) -> bool {
     matches!(request, Request::Txn(txn) if has_no_compares_or_ops(txn))
 }
 
-/// Whether the range from `key` to `range_end` can hold no key.
+/// Whether the key range from `key` to `range_end` is empty, so that no key can exist in it.
 pub(super) fn is_empty_range(key: &Bytes, range_end: &Bytes) -> bool {
     !range_end.is_empty() && range_end[..] != [0] && range_end <= key
 }

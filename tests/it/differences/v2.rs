@@ -123,8 +123,8 @@ struct V2Fixture {
 }
 
 impl V2Fixture {
-    /// Enables v2 auth with a user `u` that has the given read and write patterns, and a guest role with the read
-    /// patterns `guests`.
+    /// Enables v2 auth and creates the user `u`, who may read the key patterns in `read` and write those in `write`.
+    /// The `guest` role may read the key patterns in `guests`.
     fn reset(address: &str, (read, write): (&[&str], &[&str]), guests: &[&str]) -> V2Fixture {
         let v2 = V2Fixture {
             address: address.to_owned(),

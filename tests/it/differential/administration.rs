@@ -8,7 +8,8 @@ use bytes::Bytes;
 use gatehouse::pb::authpb;
 use gatehouse::pb::etcdserverpb as pb;
 
-/// User names that requests may contain, including `ghost`, which is not an initial user, and the empty name.
+/// User names that generated requests may contain. They include the empty name and `ghost`, a user that does not exist
+/// at the start of a run.
 const USERS: [&str; 8] = ["root", "alice", "bob", "carol", "dave", "erin", "ghost", ""];
 const ROLES: [&str; 7] = ["root", "reader", "writer", "wide", "odd", "ghost", ""];
 
@@ -48,7 +49,8 @@ impl CallGenerator {
         pb::AuthUserDeleteRequest { name }.into()
     }
 
-    /// Usually queues calls that recreate a deleted initial user, so that the run does not run out of users.
+    /// Queues, with high probability, the calls that recreate `user` if it is one of the initial users. Otherwise
+    /// deletions would eventually leave the test without users.
     fn queue_recreation(&mut self, user: &str) {
         if FIRST_USERS.contains(&user) && self.rng.chance(70) {
             let password = self.rng.pick(&PASSWORDS).to_owned();

@@ -98,7 +98,8 @@ fn delete(rng: &mut Rng) -> pb::DeleteRangeRequest {
     }
 }
 
-/// Generates a range request with an invalid sort order, or with a sort target and a limit but no sort order.
+/// Generates a range request with unusual sort options: either an invalid sort order, or a sort target and a limit
+/// without a sort order.
 ///
 /// An invalid sort target is never generated, because it crashes etcd before 3.6.0 (issue 13554).
 fn unusual_sort_request(rng: &mut Rng, revisions: RevisionBounds) -> pb::RangeRequest {

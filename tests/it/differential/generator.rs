@@ -185,7 +185,7 @@ impl CallGenerator {
         });
     }
 
-    /// Picks a random caller, which is root with a probability of `percent` per cent.
+    /// Picks a random caller for the next request. The caller is `root` with a probability of `percent` per cent.
     pub(super) fn caller(&mut self, percent: usize) -> Caller {
         if self.rng.chance(percent) {
             return Caller::User("root".into());

@@ -33,7 +33,7 @@ struct RunTotals {
     calls: u64,
     /// Number of successes and errors by RPC name.
     outcomes: BTreeMap<&'static str, [u64; 2]>,
-    /// Number of explained differences by row name.
+    /// Number of times that each documented difference occurred, by its row name in `docs/differences.md`.
     explained: BTreeMap<&'static str, u64>,
 }
 

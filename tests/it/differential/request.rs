@@ -76,7 +76,8 @@ pub(crate) struct NormalisedResponse {
 /// Permission of a role: its type, key and range end.
 pub(crate) type PermissionEntry = (i32, Vec<u8>, Vec<u8>);
 
-/// Access to the response fields that the test needs as values, not only as text.
+/// Accessors for the response fields that the differential test needs as typed values. All other fields are compared
+/// only as text.
 trait ResponseFields: Debug {
     fn token(&self) -> Option<String> {
         None
@@ -174,8 +175,8 @@ pub(crate) fn format_error(status: &Status) -> String {
     format!("{:?}: {text}", status.code())
 }
 
-/// Replaces each non-zero number that follows `name` with `_`. The value differs between clusters, but whether it is
-/// zero does not.
+/// Replaces each non-zero number that follows `name` in `text` with `_`. Such a number differs between clusters, so the
+/// test compares only whether it is zero.
 fn masked(text: &str, name: &str) -> String {
     let mut parts = text.split(name);
     let mut out = parts.next().unwrap_or_default().to_owned();

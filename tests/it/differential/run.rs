@@ -16,7 +16,7 @@ pub(super) struct DifferentialRun {
     etcd: ServerSession,
     ours: ServerSession,
     auth_on: bool,
-    /// Number of explained differences by row name.
+    /// Number of times that each documented difference occurred, by its row name in `docs/differences.md`.
     pub(super) explained: BTreeMap<&'static str, u64>,
     /// Number of successes and errors by RPC name.
     pub(super) outcomes: BTreeMap<&'static str, [u64; 2]>,
@@ -27,9 +27,10 @@ pub(super) struct UnexplainedDiff {
     pub(super) step: Step,
     pub(super) etcd: NormalisedResponse,
     pub(super) ours: NormalisedResponse,
-    /// Names of the rows that explained part of the difference.
+    /// Names of the rows of `docs/differences.md` that explained part of the difference.
     pub(super) rows: Vec<&'static str>,
-    /// Reason why the servers could not be brought back to the same state, or empty if no row matched.
+    /// Reason why the servers could not be brought back to the same state. It is empty if no documented difference
+    /// matched.
     pub(super) resync_error: String,
 }
 
@@ -53,8 +54,8 @@ impl DifferentialRun {
         }
     }
 
-    /// Runs one step on both servers and leaves them in the same state. Returns the response that reflects the step's
-    /// final effect.
+    /// Runs one step on both servers and leaves them in the same state. Returns the step's response. If the call had to
+    /// be repeated to bring the servers back to the same state, that is the response to the repeated call.
     pub(super) async fn execute(
         &mut self,
         step: &Step,
@@ -110,7 +111,8 @@ impl DifferentialRun {
         Ok(ours)
     }
 
-    /// Brings both servers back to the same state, and replaces `etcd` and `ours` with the responses to compare next.
+    /// Performs `action` to bring both servers back to the same state. Updates `etcd` and `ours` (Gatehouse's response)
+    /// to the responses that should be compared next.
     async fn resync(
         &mut self,
         action: Resync,

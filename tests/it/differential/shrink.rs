@@ -1,5 +1,6 @@
-//! Minimises a failing list of steps. Chunks of earlier steps are removed, and the rest is replayed on fresh servers,
-//! as long as the last step still differs and time remains.
+//! Minimises a failing list of steps. Chunks of earlier steps are removed, and the rest is replayed on fresh servers. A
+//! removal is kept if the servers still respond differently to the last step. The search ends when its time budget is
+//! used up.
 
 use super::run::DifferentialRun;
 use super::step::Step;
@@ -10,7 +11,7 @@ use std::time::{Duration, Instant};
 /// Time budget for minimising.
 const TIME_BUDGET: Duration = Duration::from_secs(60);
 
-/// Returns a subset of `steps` whose last step still has an unexplained difference.
+/// Returns a subset of `steps` on whose last step etcd and Gatehouse still differ in an undocumented way.
 pub(super) fn shrink(version: EtcdVersion, mut steps: Vec<Step>) -> Vec<Step> {
     let start = Instant::now();
     let mut chunk = steps.len().div_ceil(2).max(1);

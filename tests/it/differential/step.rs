@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 pub(crate) enum Caller {
     /// No token.
     Anonymous,
-    /// This literal string as the token.
+    /// The given string, sent unchanged as the token.
     LiteralToken(String),
     /// The token from this user's latest login, or an invalid token if the user has not logged in.
     User(String),
@@ -19,7 +19,7 @@ pub(crate) enum Caller {
     Administrator,
 }
 
-/// Request and its caller: one step of a differential run.
+/// One step of the differential test: a request and the credential with which it is sent.
 #[derive(Clone, Debug)]
 pub(crate) struct Step {
     pub(crate) caller: Caller,

@@ -80,8 +80,8 @@ impl MessageFuzzer {
         &all[at]
     }
 
-    /// Generates a message for the RPC named `call`. It never changes the password of `root`, which would lock out the
-    /// only administrator.
+    /// Generates a message for the RPC named `call`. The message never changes the password of `root`, because that
+    /// would lock out the only administrator.
     pub(super) fn message(&mut self, call: &str) -> Vec<u8> {
         let avoid_root = call == "UserChangePassword";
         let mut message = Vec::new();
@@ -101,7 +101,8 @@ impl MessageFuzzer {
         message
     }
 
-    /// Appends fields with the types that the protocol defines, as listed in `shape`.
+    /// Appends random fields to `message`, with the types that the protocol defines. `shape` lists these types, one
+    /// character per field.
     fn typed_fields(&mut self, message: &mut Vec<u8>, shape: &str, depth: u64, avoid_root: bool) {
         for (number, kind) in (1..).zip(shape.chars()) {
             if self.one_in(4) {
@@ -230,8 +231,9 @@ const COMPARISON: char = 'c';
 const PERMISSION: char = 'p';
 const WATCH: char = 'w';
 
-/// Returns the field types of the request for `call`, one character per field from field 1 on. The characters are the
-/// constants above, and `m` for a message with a single number.
+/// Returns the field types of the request for the RPC `call`, one character per field, starting at field 1. The
+/// characters stand for text (`t`), number (`n`), transaction operation (`o`), compare (`c`), permission (`p`), watch
+/// request (`w`), and a message that holds a single number (`m`).
 fn shape(call: &str) -> &'static str {
     match call {
         "Range" | "RangeStream" => "ttnnnnnnnnnnn",

@@ -200,8 +200,8 @@ async fn open_idle_stream(address: &str) -> Option<raw::IdleStream> {
         .await
 }
 
-/// Summary of a member's keys and auth data, for comparison across a restart. It excludes the auth hash, which covers
-/// token usage that members report in the background.
+/// Summary of a member's keys and auth data, for comparison across a restart. It excludes the hash of the auth state,
+/// because that hash changes whenever a member reports token usage in the background.
 #[derive(Debug, PartialEq)]
 struct StateSummary {
     revision: i64,

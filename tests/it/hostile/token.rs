@@ -18,7 +18,8 @@ const TOO_LONG: usize = 40_000;
 pub(super) struct TokenPool(Vec<Vec<u8>>);
 
 impl TokenPool {
-    /// Builds the pool from mutations of a fresh `root` token and from strings that were never valid.
+    /// Builds the pool of tokens from altered copies of a fresh `root` token, and from strings that were never valid
+    /// tokens.
     pub(super) async fn collect(anonymous: &Client) -> TokenPool {
         let valid = anonymous.login("root", "rootpw").await.unwrap_or_default();
         let (start, end) = valid.split_at(valid.len() / 2);
@@ -53,7 +54,8 @@ impl TokenPool {
         TokenPool(texts)
     }
 
-    /// Returns a metadata key with the given valid token (70 %) or a token from the pool (20 %), or `None` (10 %).
+    /// Picks the credential for a message, as a gRPC metadata key and a token. The token is `valid` in 70 % of calls
+    /// and comes from the pool in 20 %. In the other 10 %, the result is `None`.
     pub(super) fn pick(
         &self,
         fuzzer: &mut MessageFuzzer,

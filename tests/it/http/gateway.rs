@@ -11,8 +11,8 @@ use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::path::Path;
 
-/// Requests as (user, path below `/v3/`, body). Bodies are JSON with single quotes, and their bytes fields are
-/// base64-encoded before sending.
+/// Requests to send, as (user, path below `/v3/`, body). Bodies are JSON written with single quotes. Fields of protobuf
+/// type `bytes` are written as plain text here and base64-encoded before sending.
 #[rustfmt::skip]
 const REQUESTS: &[(&str, &str, &str)] = &[
     ("", "kv/put", "{'key':'foo','value':'bar'}"),
@@ -171,7 +171,8 @@ impl GatewayClient {
     }
 }
 
-/// Returns the status and body of a response, without the HTTP differences that `docs/differences.md` lists.
+/// Returns the status and body of a response, normalised to remove the differences between Gatehouse and etcd that
+/// `docs/differences.md` lists.
 fn normalise(response: &HttpResponse) -> (u16, Value) {
     let text = || Value::String(response.body.clone());
     let mut json = serde_json::from_str(&response.body).unwrap_or_else(|_| text());
@@ -242,7 +243,8 @@ fn invalid_token_is_rejected_with_401_on_json_calls() {
     assert_eq!(found.status, 200, "{found:?}");
 }
 
-/// The certificate might belong to a proxy between the browser and the member, so its CN must not identify the caller.
+/// The client certificate might belong to a proxy between the browser and the member, so its CN must not identify the
+/// caller.
 #[test]
 fn certificate_cn_does_not_authenticate_json_calls() {
     let certificate = format!("{TLS_DIR}/member.crt");

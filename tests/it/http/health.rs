@@ -47,7 +47,7 @@ fn health_reports_alarm_unless_it_is_excluded() {
     assert_eq!(health("/readyz").status, 200);
 }
 
-/// The version must be the one that `etcdctl endpoint status` prints.
+/// The version in the `/version` response must be the one that `etcdctl endpoint status` prints.
 #[test]
 fn http_version_matches_grpc_status_version() {
     let cluster = Cluster::start_in_memory(&[]);

@@ -63,8 +63,8 @@ impl MetricsScrape {
     }
 }
 
-/// Parses the table in `docs/metrics.md` whose header starts with `head`. Returns the code spans of the first and
-/// second cell of each row.
+/// Parses the table in `docs/metrics.md` whose header starts with `head`. For each row, returns the names in backticks
+/// from its first cell and from its second cell.
 fn documented_rows(head: &str) -> Vec<(Vec<String>, Vec<String>)> {
     let document = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/metrics.md");
     let document = fs::read_to_string(document).unwrap();

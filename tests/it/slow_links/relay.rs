@@ -7,10 +7,11 @@ use std::sync::{Arc, Mutex, mpsc};
 use std::thread::{sleep, spawn};
 use std::time::{Duration, Instant};
 
-/// Number of bytes that one connection sends on a throttled link before another connection can send.
+/// Number of bytes that one connection may send on a bandwidth-limited network link before another connection gets its
+/// turn.
 const PACKET_BYTES: usize = 4 << 10;
 
-/// Number of bytes read at a time on a link without a bandwidth limit.
+/// Number of bytes that the relay reads at a time if the network link has no bandwidth limit.
 const BUFFER_BYTES: usize = 256 << 10;
 
 /// Latency and bandwidth of the emulated network link to a member.
@@ -73,7 +74,8 @@ impl Drop for Relay {
     }
 }
 
-/// Copies one direction of a connection until either end closes it.
+/// Forwards the data of one direction of a connection, with the latency and bandwidth of `link`, until either end
+/// closes the connection.
 fn forward(mut from: TcpStream, mut to: TcpStream, link: LinkConfig, busy_until: &Mutex<Instant>) {
     let _ = to.set_nodelay(true);
     let (sent, in_transit) = mpsc::channel::<(Instant, Vec<u8>)>();

@@ -4,8 +4,8 @@ use super::{SourceFile, assert_none, sources};
 use std::fs;
 use std::path::Path;
 
-/// Layering table with rows of `(module, sibling modules that it may use)`. A row may list only modules from earlier
-/// rows. A module without a row may not be used by any listed module.
+/// Table of allowed dependencies, with rows of `(module, sibling modules that it may use)`. A row may list only modules
+/// from earlier rows. A module that has no row must not be used by any module that has one.
 type LayerTable = [(&'static str, &'static [&'static str])];
 
 const JUDGE: &LayerTable = &[
@@ -84,7 +84,8 @@ const JUDGE: &LayerTable = &[
     ("marks", &["clocks", "record", "model", "text"]),
 ];
 
-/// Layers of the server. A module may use the modules to its right in the diagram in ARCHITECTURE.md.
+/// Allowed dependencies between the server's modules. A module may use the modules to its right in the diagram in
+/// ARCHITECTURE.md.
 const SERVER: &LayerTable = &[
     ("planted", &[]),
     ("bolt", &[]),
@@ -149,7 +150,7 @@ const SERVER: &LayerTable = &[
     ),
 ];
 
-/// Layers of `sim/clients`, which the simulator and `gatehouse-live` share.
+/// Allowed dependencies between the modules of `sim/clients`, the crate that the simulator and `gatehouse-live` share.
 const CLIENTS: &LayerTable = &[
     ("rng", &[]),
     ("plan", &[]),
@@ -161,7 +162,8 @@ const CLIENTS: &LayerTable = &[
     ("fuzz", &["rng", "plan"]),
 ];
 
-/// Layers of the simulator. `cli` belongs to the binary, and uses the other modules through the crate `gatehouse_sim`.
+/// Allowed dependencies between the simulator's modules. `cli` belongs to the binary, and uses the other modules
+/// through the crate `gatehouse_sim`.
 const SIMULATOR: &LayerTable = &[
     ("run", &[]),
     ("shrink", &["run"]),
@@ -234,7 +236,7 @@ fn server_modules_respect_layering() {
     assert_layers("src", SERVER);
 }
 
-/// Readers will not find a module that ARCHITECTURE.md omits.
+/// ARCHITECTURE.md must list every module, because readers use it to find their way around the code.
 #[test]
 fn architecture_document_lists_every_module() {
     let document =

@@ -44,8 +44,8 @@ fn sources(folders: &[&str]) -> Vec<SourceFile> {
     found
 }
 
-/// Returns the lines of code in `folders` that contain one of `words`. Skips comments, this file, and paths that start
-/// with an entry of `except`.
+/// Returns the lines of code in `folders` that contain one of `words`. Comments are skipped, as are this file and any
+/// file whose path starts with an element of `except`.
 fn offenders(folders: &[&str], words: &[&str], except: &[&str]) -> Vec<String> {
     let mut lines = Vec::new();
     for source in sources(folders) {
@@ -131,7 +131,8 @@ fn checker_does_not_depend_on_server_or_simulator() {
     }
 }
 
-/// `docs/behaviours.md` names the tests for each rule, and promises that a test checks their existence.
+/// `docs/behaviours.md` names the tests that cover each documented behaviour. This test verifies that all of them
+/// exist, as the document promises.
 #[test]
 fn every_test_named_in_behaviours_document_exists() {
     let document = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/behaviours.md");
@@ -361,7 +362,8 @@ fn secret_types_do_not_implement_display() {
     assert_none("secret types must not implement Display", found);
 }
 
-/// Each exemption in the checker is valid only while the manual documents the behaviour that it allows.
+/// An exemption is a behaviour that the history checker deliberately tolerates. Each row of `docs/exemptions.md` must
+/// quote the sentence of the documentation that allows the behaviour.
 #[test]
 fn every_checker_exemption_quotes_the_manual() {
     let docs = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs");

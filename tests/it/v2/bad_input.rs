@@ -139,7 +139,7 @@ fn key_name_may_be_invalid_utf8() {
     assert_eq!(servers.send("GET /v2/keys/d/m%ef%bf%bdller", "").0, 404);
 }
 
-/// The limit is independent of `--max-request-bytes`, which applies only to the v3 API.
+/// The size limit for v2 request bodies is independent of `--max-request-bytes`, which applies only to the v3 API.
 #[test]
 fn request_body_is_limited_to_ten_mebibytes() {
     let cluster = Cluster::start(3, &["--enable-v2", "--max-request-bytes=2000"]);

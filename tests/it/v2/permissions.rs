@@ -6,7 +6,8 @@ use crate::harness::Cluster;
 use crate::http::client::{curl, http_request};
 use std::path::Path;
 
-/// Sends each (credentials, request, expected status) row to both servers and asserts the status.
+/// Sends each request in `rows` to both Gatehouse and etcd, and asserts its HTTP status. A row is (credentials,
+/// request, expected status).
 fn assert_statuses(servers: &ServerPair, rows: &[(&str, &str, u16)]) {
     for (credentials, request_line, expected) in rows {
         let (status, response) = servers.send_as(credentials, request_line, "");
@@ -17,7 +18,8 @@ fn assert_statuses(servers: &ServerPair, rows: &[(&str, &str, u16)]) {
     }
 }
 
-/// Replaces the guest role, which allows everything by default, with one that may only read the patterns in `read`.
+/// Replaces the `guest` role, which allows everything by default, with one that may only read the keys that match the
+/// patterns in `read`.
 fn restrict_guests(servers: &ServerPair, read: &[&str]) {
     servers.send_ok_as("root:pw", "DELETE /v2/auth/roles/guest", "");
     let role = serde_json::json!({

@@ -12,7 +12,7 @@ use base64::prelude::BASE64_STANDARD;
 use serde_json::{Value, json};
 use std::thread;
 
-/// Server under test, with its store index at the start of the test.
+/// One server under test (Gatehouse or etcd), with the index that its v2 store had at the start of the test.
 struct V2Server {
     name: &'static str,
     address: String,
@@ -77,13 +77,14 @@ impl ServerPair {
     /// Sends a form request to both servers, asserts equal responses, and returns the status and body. A body that is
     /// not JSON is returned as a JSON string.
     ///
-    /// In the request, `#3` stands for the index of the test's third change.
+    /// Placeholders in the request are replaced with each server's own v2 store index. For example, `#3` becomes the
+    /// index of the third change made in this test.
     pub(super) fn send(&self, request_line: &str, form: &str) -> (u16, Value) {
         self.send_with_headers(request_line, &[FORM], form)
     }
 
-    /// Sends a form request to both servers and asserts equal responses, with Basic credentials given as
-    /// `user:password`. An empty string sends no credentials.
+    /// Sends a form request to both servers, and asserts that their responses are equal. `credentials` is
+    /// `user:password` for HTTP Basic authentication, or empty to send no credentials.
     pub(super) fn send_as(
         &self,
         credentials: &str,
@@ -179,7 +180,8 @@ impl ServerPair {
     }
 }
 
-/// Replaces each placeholder such as `#3` with the absolute index of the test's third change.
+/// Replaces each placeholder `#N` in `text` with the v2 store index of the Nth change made in this test. `base` is the
+/// index at the start of the test.
 fn expand_indexes(text: &str, base: u64) -> String {
     let mut parts = text.split('#');
     let mut expanded = parts.next().unwrap_or_default().to_owned();
@@ -193,7 +195,7 @@ fn expand_indexes(text: &str, base: u64) -> String {
 
 impl V2Server {
     /// Returns the parts of a response that must match between servers: the status, the names of the relevant headers,
-    /// and the body with relative indexes.
+    /// and the body. Store indexes in the body are made relative to the start of the test.
     fn normalise(&self, response: &HttpResponse) -> (u16, Vec<String>, Value) {
         let known = ["x-etcd-", "x-raft-", "content-type", "allow", "location"];
         let names = response.headers.iter().map(|line| line.to_lowercase());
@@ -233,7 +235,8 @@ impl V2Server {
         }
     }
 
-    /// Replaces absolute indexes in key names and in the causes of failed comparisons with `#N` placeholders.
+    /// Replaces the v2 store indexes in `text` with `#N` placeholders, which count from the start of the test. Such
+    /// indexes occur in generated key names and in the error text of a failed compare-and-swap.
     fn rebase_text(&self, text: &str) -> String {
         let mut parts = Vec::new();
         for part in text.split_inclusive(['/', ' ', ']', '[']) {

@@ -7,8 +7,8 @@ use serde_json::{Value, json};
 use std::thread;
 use std::time::Duration;
 
-/// Starts a watch on both servers, sends the requests in `meanwhile`, and returns the event, which must be the same on
-/// both.
+/// Starts the v2 watch `what` (a key path with its query) on both servers, and sends the requests in `meanwhile` while
+/// the watch is waiting. Returns the watch's event, which must be the same on both servers.
 fn watch_during(servers: &ServerPair, what: &str, meanwhile: &[(&str, &str)]) -> Value {
     let what = format!("GET /v2/keys/{what}");
     thread::scope(|scope| {

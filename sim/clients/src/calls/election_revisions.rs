@@ -1,16 +1,16 @@
-//! Remembers the revisions at which a client won elections.
+//! Remembers the revisions at which a client won elections of etcd's Election service.
 
 use gatehouse_judge::record::{Op, Reply};
 use gatehouse_judge::text::Text;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-/// Revision used when the client has not won the election. This is the revision of an empty store, at which no key was
-/// created.
+/// Create revision that Proclaim and Resign send if the client has not won the election. It is the revision of an empty
+/// store, so it matches no leader key.
 const NEVER_ELECTED: i64 = 1;
 
-/// The create revision of the leader key from each successful Campaign, by election name and lease. Proclaim and Resign
-/// must present this revision.
+/// The create revision of the leader key from each successful Campaign, keyed by election name and lease ID. Proclaim
+/// and Resign requests must include this revision.
 #[derive(Default)]
 pub(super) struct ElectionRevisions(BTreeMap<(Text, i64), i64>);
 

@@ -88,7 +88,8 @@ impl CallContext<'_> {
         })
     }
 
-    /// Maps peer URLs to sorted member names such as `n1`. A URL that matches no machine is kept unchanged.
+    /// Maps peer URLs to member names such as `n1`, and sorts the names. A URL that belongs to no known member is kept
+    /// unchanged.
     pub(super) fn member_names<'u>(&self, urls: impl Iterator<Item = &'u str>) -> Vec<Text> {
         // Ignore the scheme, which differs when members use TLS.
         let address = |url: &str| url.rsplit("://").next().map(ToOwned::to_owned);
@@ -121,8 +122,8 @@ impl CallContext<'_> {
     }
 }
 
-/// Returns the reply recorded for a long-running call. The header is omitted, because its revision is from the end of
-/// the call and not from the state against which the caller was authorised.
+/// Returns the reply to record for a long-running call. The reply has no header revision. That revision would be from
+/// the end of the call, whereas the caller's permissions were checked at an earlier one.
 fn reply_without_header() -> Reply {
     Reply::default()
 }

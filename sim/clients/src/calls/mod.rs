@@ -88,8 +88,8 @@ pub struct RecordingClient {
     certificate: Option<String>,
     channels: BTreeMap<u64, Channel>,
     election_revisions: ElectionRevisions,
-    /// Highest number of calls that have been in flight at once. Each concurrent call has its own client name in the
-    /// history.
+    /// Highest number of calls that this client has had in flight at once. The history records each concurrent call
+    /// under a separate client name.
     max_concurrent_calls: u64,
 }
 
@@ -178,8 +178,8 @@ impl RecordingClient {
         }
     }
 
-    /// Reads the auth revision from a member, then signs a JWT with that revision outside the cluster. The result has
-    /// no token if the call returned no auth revision.
+    /// Obtains a JWT without a login: reads the auth revision from a member, then signs a JWT with that revision on the
+    /// client side. The result has no token if the member returned no auth revision.
     pub async fn issue(&mut self, call: Call<'_>, issue: &ExternalJwt) -> CompletedCall {
         let called = self.call(call).await;
         let auth_status = match &called.outcome {
@@ -224,7 +224,8 @@ impl RecordingClient {
         self.channels.entry(member).or_insert_with(connect).clone()
     }
 
-    /// Drops the connection after a timeout, because the connection may be dead. The next call opens a new one.
+    /// Drops the connection to `member` if `status` is a timeout, because the connection may be dead. The next call
+    /// opens a new one.
     fn after_failure(&mut self, member: u64, status: &Status) {
         if status.code() == Code::DeadlineExceeded && !is_unsent(status) {
             self.channels.remove(&member);
@@ -286,11 +287,12 @@ struct CallContext<'c> {
     number: u64,
     token: Option<&'c Token>,
     timeout: Duration,
-    /// Resolves password IDs and member IDs.
+    /// Provides the actual passwords and raft IDs for the placeholders and member numbers in the plan.
     environment: &'c dyn ClientEnvironment,
 }
 
-/// Wraps the token that `call` produced. For a JWT, also records its claims in the history.
+/// Returns a `Token` for the token `text` that call number `call` produced. For a JWT, also records the claims in the
+/// history.
 fn record_token(
     call: u64,
     text: AsciiMetadataValue,
@@ -337,12 +339,14 @@ impl CallContext<'_> {
     }
 }
 
-/// Extra time to wait after a call's deadline, so that the channel reports its own timeout first. Only the channel
+/// Extra time to wait after a call's deadline, so that the gRPC channel reports its own timeout first. Only the channel
 /// knows whether the request was sent.
 const DEADLINE_GRACE: Duration = Duration::from_millis(20);
 
-/// Awaits a whole call, including body and trailers, with a timeout. The platform's `with_deadline` is not used because
-/// it takes an async closure, which the compiler cannot prove to be `Send` in a task spawned with borrowed arguments.
+/// Awaits a whole gRPC call, including body and trailers, with a timeout.
+///
+/// The platform's `with_deadline` cannot be used here. It takes an async closure, and the compiler cannot prove that
+/// closure to be `Send` when a spawned task passes borrowed arguments.
 async fn await_with_timeout<R>(
     timeout: Duration,
     call: impl Future<Output = Result<tonic::Response<R>, Status>>,

@@ -9,7 +9,8 @@ use std::time::Duration;
 use tonic::Status;
 
 impl CallContext<'_> {
-    /// Lists the leaders that the member reports within `for_ms`, or until the stream ends.
+    /// Observes the election `name` for `for_ms` milliseconds, or until the stream ends. The reply lists the election's
+    /// leaders as they were reported.
     pub(super) async fn observe(&self, name: &Text, for_ms: u64) -> Result<Reply, Status> {
         let listening = Duration::from_millis(for_ms);
         let mut request = self.request(LeaderRequest { name: bytes(name) });

@@ -1,5 +1,5 @@
 //! Classifies an error as a definite rejection or an unknown outcome. A call counts as rejected only if it certainly
-//! had no effect. Otherwise the checker would report a legitimate effect as a violation.
+//! had no effect. If a call that took effect were recorded as rejected, the checker would report a false violation.
 
 use gatehouse::platform::is_unsent;
 use gatehouse_judge::Refusal;

@@ -12,7 +12,8 @@ use tokio::time::{Instant, timeout};
 use tonic::{Code, Status, Streaming};
 
 impl RecordingClient {
-    /// Makes `count` copies of `call` concurrently and waits for all of them. Lease calls use consecutive lease IDs.
+    /// Sends `count` copies of `call` concurrently and waits for all of them. Copies of a lease call get consecutive
+    /// lease IDs.
     pub(crate) async fn call_many(
         &mut self,
         transport: Transport,
@@ -52,8 +53,8 @@ impl RecordingClient {
             .collect()
     }
 
-    /// Returns the client name for concurrent call number `lane`, starting at 1. On a name's first use, records in the
-    /// history that it has this client's certificate.
+    /// Returns the client name under which the history records the `lane`-th concurrent call, counting from 1. On the
+    /// first use of a name, also records that the name uses this client's certificate.
     fn lane_name(&mut self, lane: u64) -> String {
         if lane == 1 {
             return self.name.clone();
@@ -74,7 +75,7 @@ impl RecordingClient {
     }
 
     /// Sends all keep-alives on one stream, then reads the responses. The calls must have consecutive numbers, because
-    /// the member's request IDs (`FIRST/POSITION`) rely on that.
+    /// the member identifies each keep-alive by the first call's number and its position in the stream.
     async fn renew_on_one_stream(
         &self,
         channel: gatehouse::platform::Channel,

@@ -16,7 +16,8 @@ pub(super) fn header(header: Option<&pb::ResponseHeader>) -> Reply {
     }
 }
 
-/// Converts bytes to text. Plans write only valid UTF-8, so a replacement character in the result indicates a bug.
+/// Converts bytes to text, replacing invalid UTF-8. Plans write only valid UTF-8, so a replacement character in the
+/// result indicates a bug.
 pub(super) fn text(bytes: &[u8]) -> Text {
     String::from_utf8_lossy(bytes).as_ref().into()
 }

@@ -12,18 +12,19 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep_until, timeout};
 use tonic::{Code, Response, Status, Streaming};
 
-/// IDs of the duplicate watches that are opened before and after the recorded watch.
+/// IDs of the optional duplicate watches, which are created on the same stream before and after the watch under test.
+/// Their events are ignored.
 const DUPLICATE_WATCH_IDS: [i64; 2] = [7, 8];
 
-/// Watch ID of responses that apply to the whole stream.
+/// Watch ID of responses that apply to all watches on a stream, such as the response to a progress request.
 const STREAM_WIDE_WATCH_ID: i64 = -1;
 
 /// Number of progress requests sent by a watch that has the `progress` option.
 const PROGRESS_REQUESTS: u32 = 8;
 
 impl CallContext<'_> {
-    /// Opens one watch on a new stream. Once the watch is created, the call counts as successful, and the reply holds
-    /// the events received, however the stream ends.
+    /// Opens one watch on a new stream and collects its events. Once the watch has been created, the call counts as
+    /// successful, even if the stream later fails.
     pub(super) async fn watch(&self, op: &Op) -> Result<Reply, Status> {
         let (Op::Watch {
             key,
@@ -87,7 +88,7 @@ impl CallContext<'_> {
     }
 }
 
-/// Returns the request stream of a watch. The stream never ends, because that would end the watch.
+/// Returns the request stream of a watch. The stream stays open forever, because closing it would end the watch.
 fn requests(
     create: pb::WatchCreateRequest,
     options: WatchOptions,
@@ -129,7 +130,7 @@ fn requests(
         .chain(stream::pending())
 }
 
-/// Returns the next response to a create request, skipping all other responses.
+/// Returns the next response that confirms or rejects the creation of a watch, skipping all other responses.
 async fn next_create_response(
     responses: &mut Streaming<pb::WatchResponse>,
 ) -> Result<pb::WatchResponse, Status> {

@@ -1,6 +1,8 @@
 //! Runs the clients of a plan. Each client runs its steps in order, with one call in flight unless a step sets
-//! `in_flight`. A client without `retry` never resends a call: a hidden retry would turn a lost response into a
-//! duplicate that the checker cannot see.
+//! `in_flight`.
+//!
+//! A client without `retry` never resends a call. After a lost response, a hidden retry could execute the call twice,
+//! and the checker would not know.
 
 mod resume;
 mod retry;
@@ -21,20 +23,21 @@ use tokio::time::sleep;
 /// Maximum number of attempts that a retrying client makes for one step.
 const ATTEMPTS_MAX: u32 = 20;
 
-/// Backoff between two attempts. It is short compared with an election, so that a measured gap in service is caused by
-/// the cluster and not by the client.
+/// Backoff between two attempts at a step. It is short compared with an election, so that measured periods of
+/// unavailability reflect the cluster and not the client's backoff.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
-/// A client's login session: the current token, and the login needed to get a new one.
+/// A client's login session: the current token, and the login request with which to get a new token.
 #[derive(Default)]
 struct LoginSession {
     token: Option<Token>,
     login: Option<Op>,
-    /// The member that the login step named, if any. Not every member can sign JWTs.
+    /// The member to which the login step was explicitly directed, if any. Later logins use it too, because not every
+    /// member can sign JWTs.
     login_member: Option<MemberSelector>,
-    /// Whether a step used up its attempts because every new token was rejected. This happens when the clocks of the
-    /// signing and verifying members differ by more than the token TTL. The client then stops renewing this session's
-    /// token.
+    /// Whether the client has given up logging in again for this session. It is set when a step runs out of attempts
+    /// because every new token was rejected. That happens when the clocks of the member that signs a JWT and the member
+    /// that verifies it differ by more than the token TTL.
     relogin_is_futile: bool,
 }
 
@@ -47,12 +50,12 @@ struct ClientRunner {
     turn: usize,
     rng: Rng,
     sessions: BTreeMap<String, LoginSession>,
-    /// Revision at which the client's last watch would resume.
+    /// Start revision for the client's next watch, if that watch resumes where the previous one ended.
     resume_at: Option<i64>,
 }
 
-/// Runs all steps of the client at index `planned` in the plan. `name` is the client's name in the history, and
-/// `number`, which starts at 1, selects its random stream.
+/// Runs all steps of the client `plan.clients[planned]`. `name` is the client's name in the history. `number` starts at
+/// 1 and selects the client's random number generator.
 pub async fn run(
     environment: Arc<dyn ClientEnvironment>,
     planned: usize,
@@ -175,8 +178,8 @@ impl ClientRunner {
         completed
     }
 
-    /// Makes one attempt at the step: a single call, or `in_flight` concurrent calls. For concurrent calls, returns the
-    /// first that does not meet the step's expectation, or else the last.
+    /// Makes one attempt at the step: a single call, or `in_flight` concurrent calls. Of concurrent calls, returns the
+    /// first one with an unexpected outcome, or the last one if there is none.
     async fn attempt(&mut self, step: &Step, borrowed: Option<&Token>) -> CompletedCall {
         let when = &step.when;
         let members = when.member.as_ref().unwrap_or(&self.members);
@@ -244,7 +247,8 @@ fn is_permanent_rejection(outcome: &Outcome) -> bool {
     matches!(outcome, Outcome::Refused { code, .. } if code != "Unavailable")
 }
 
-/// Returns the login step that renews the session of `step`, with the same member and timeout as `step`.
+/// Returns a step that sends `login` to get a new token for `step`. It has the same session, member and timeout as
+/// `step`.
 fn relogin_step(step: &Step, login: Op) -> Step {
     let mut relogin = Step::plain(login);
     relogin.when.session.clone_from(&step.when.session);

@@ -1,4 +1,5 @@
-//! Resumes a watch as etcd's clients do: after the last event or progress notification that they received.
+//! Resumes a watch as etcd's clients do: the new watch starts after the last event or progress notification that the
+//! previous watch received.
 
 use gatehouse_judge::record::{Op, Outcome};
 

@@ -11,7 +11,7 @@ use gatehouse_judge::record::{Op, Outcome};
 pub(crate) enum RetryDecision {
     /// Accept the outcome and do not retry.
     Accept,
-    /// Retry the call, on another member if the client has a choice.
+    /// Retry the call. If the client uses several members, the retry can go to another one.
     Retry,
     /// Log in again, then retry the call.
     LoginFirst,

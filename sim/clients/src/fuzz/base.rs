@@ -6,8 +6,8 @@ use crate::plan::{
 };
 use crate::rng::{Rng, RngPurpose};
 
-/// The parts of a plan that each have their own RNG. The numbers must not change, because they determine which plan a
-/// seed produces.
+/// A part of a generated plan that has its own RNG. The discriminants must not change, because they determine which
+/// plan a seed produces.
 #[derive(Clone, Copy)]
 pub(super) enum PlanPart {
     Config = 1,

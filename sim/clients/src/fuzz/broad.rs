@@ -1,5 +1,5 @@
-//! Generates broad plans, which combine many topics and random faults. The order in which the topics are added must not
-//! change, because later ones depend on the clients and delay windows of earlier ones.
+//! Generates broad plans, which combine many workloads with random faults. The order in which the workloads are added
+//! must not change, because later workloads depend on the clients and injected delays of earlier ones.
 
 use super::base::{PlanPart, empty_plan, liveness, part_rng};
 use super::faults::{messages, schedule};

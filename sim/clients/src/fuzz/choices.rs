@@ -2,7 +2,7 @@
 
 use crate::rng::Rng;
 
-/// Probability that a seed keeps each choice.
+/// Probability that `random_subset` keeps any one choice.
 const KEEP_PROBABILITY: f64 = 0.6;
 
 /// A non-empty list of choices with weights.

@@ -1,5 +1,5 @@
-//! Generates the main clients of a broad plan: admins that change users and roles, and ordinary clients that log in and
-//! use their token on various members, use another client's token, or send no token.
+//! Generates the main clients of a broad plan. Admin clients change users and roles. Ordinary clients log in and use
+//! their token on various members, use another client's token, or send no token.
 
 use super::calls::admin::{AdminCallGenerator, any_password};
 use super::calls::key_value::DataCallGenerator;
@@ -11,7 +11,8 @@ use crate::rng::Rng;
 use gatehouse_judge::record::Op;
 use gatehouse_judge::text::Text;
 
-/// Choices for the longest pause between two calls, in milliseconds, from a busy client to an occasional one.
+/// Possible upper bounds on the pause between a client's calls, in milliseconds. They range from a busy client to a
+/// mostly idle one.
 const PAUSES_MS: [u64; 3] = [50, 400, 1_500];
 
 /// The behaviour of a client that is not an admin.
@@ -21,7 +22,7 @@ enum ClientBehaviour {
     LogsInOnce,
     /// Logs in again every few calls.
     LogsInOften,
-    /// Uses alice's token.
+    /// Uses the token from a login by the user `alice`.
     BorrowsToken,
     /// Sends no token.
     Anonymous,
@@ -85,7 +86,8 @@ pub(super) fn clients(
     clients
 }
 
-/// Returns the minimum that a run must observe: one successful login if auth starts enabled, and one allowed call.
+/// Returns the minimum activity without which a run proves nothing: one allowed call and, if auth starts enabled, one
+/// successful login.
 pub(super) fn expect(initial_state: &InitialState) -> RunExpectations {
     RunExpectations {
         logins_ok: u64::from(initial_state.auth_on),

@@ -1,4 +1,5 @@
-//! Generates the configuration of a plan: cluster, tokens, network and delay windows.
+//! Generates the configuration of a plan: the settings of the cluster, auth tokens and network, and the delays to
+//! inject into the server.
 
 use super::profile::Profile;
 use crate::plan::{Client, Cluster, DelayWindow, Network, SimpleTokenConfig, Span};
@@ -42,10 +43,12 @@ pub(super) fn cluster(profile: Profile, rng: &mut Rng) -> Cluster {
     }
 }
 
-/// Fraction of the seeds with corruption checks. Only the `default` and `disk` profiles enable them.
+/// Fraction of the seeds whose plans enable corruption checks. This applies only to the `default` and `disk` fuzzing
+/// profiles.
 const CORRUPTION_CHECK_SHARE: f64 = 0.3;
 
-/// For some seeds, makes the members compare their states. The comparisons must find no difference.
+/// For some seeds, enables corruption checks, in which members compare their states. The checks must find no
+/// difference.
 pub(super) fn add_corruption_checks(profile: Profile, cluster: &mut Cluster, rng: &mut Rng) {
     if matches!(profile, Profile::Default | Profile::Disk) && rng.chance(CORRUPTION_CHECK_SHARE) {
         cluster.compare_ms = rng.between(100, 2_000);
@@ -56,8 +59,8 @@ pub(super) fn add_corruption_checks(profile: Profile, cluster: &mut Cluster, rng
 /// Fraction of the seeds with automatic compaction.
 const AUTO_COMPACTION_SHARE: f64 = 0.15;
 
-/// For some seeds, enables periodic compaction with a short retention. Retention by revision count is not used, because
-/// it first compacts after five minutes and no generated plan runs that long.
+/// For some seeds, enables periodic compaction with a short retention time. Compaction by revision count is never
+/// enabled: its first compaction comes after five minutes, and no generated plan runs that long.
 pub(super) fn add_auto_compaction(cluster: &mut Cluster, rng: &mut Rng) {
     if rng.chance(AUTO_COMPACTION_SHARE) {
         cluster.retention = Some(Retention::TimeMs(rng.between(100, 1_500)));
@@ -101,7 +104,7 @@ pub(super) fn network(rng: &mut Rng) -> Network {
     }
 }
 
-/// Fraction of the seeds that produce a long plan.
+/// Fraction of the seeds that produce a long plan, in which every client repeats its steps several times.
 const LONG_PLAN_SHARE: f64 = 0.04;
 
 /// For some seeds, repeats every client's steps several times, so that each round runs on the state left by the
@@ -123,7 +126,8 @@ pub(super) fn repeat_steps(clients: &mut [Client], rng: &mut Rng) {
     }
 }
 
-/// Selects a random subset of the delay windows. Each adds delays on one member or on all.
+/// Selects a random subset of the delay windows (named points in the server where the simulator can inject a delay).
+/// Each selected window delays either one member or all members.
 pub(super) fn windows(cluster: &Cluster, rng: &mut Rng) -> Vec<DelayWindow> {
     let mut windows = Vec::new();
     for window in window::DelayWindow::ALL {

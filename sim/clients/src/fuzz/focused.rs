@@ -1,6 +1,6 @@
-//! Generates focused plans, which are short and dense and have one workload topic and one nemesis (fault scenario).
-//! Clients make many calls on the topic, with all their options, while the faults happen. A focused plan is cheaper to
-//! run than a broad one, and reaches states that need several steps in the right order.
+//! Generates focused plans. A focused plan is short and has one workload topic, such as leases, and one nemesis (fault
+//! scenario). While the faults happen, clients make many calls of that topic, using all request options. A focused plan
+//! is cheaper to run than a broad one, and reaches states that need several steps in the right order.
 
 use super::choices::WeightedChoices;
 use super::faults::nemesis::Nemesis;
@@ -39,10 +39,10 @@ const TOPIC_WEIGHTS: [(u64, WorkloadTopic); 9] = [
     (1, WorkloadTopic::KeepAlives),
 ];
 
-/// Fraction of the `default` profile's focused plans that use JWTs.
+/// Fraction of the focused plans that use JWTs, in the `default` fuzzing profile.
 const JWT_SHARE: f64 = 0.3;
 
-/// Fills an empty plan with a random topic and nemesis.
+/// Fills an empty plan with one random workload and one random fault scenario.
 pub(super) fn plan(profile: Profile, mut plan: Plan, rng: &mut Rng) -> Plan {
     let uses_jwt = profile == Profile::Jwt || profile == Profile::Default && rng.chance(JWT_SHARE);
     let topic = WeightedChoices::all_of(&TOPIC_WEIGHTS).choose(rng);

@@ -1,4 +1,4 @@
-//! A builder for focused plans.
+//! A builder for focused plans, which are short generated plans with one workload and one fault scenario.
 
 use super::ops::login_as;
 use super::steps::{ANY_MEMBER, after, exactly, insert_before_auth_enable, login_step, new_client};
@@ -9,14 +9,15 @@ use gatehouse_judge::record::Op;
 /// User name that stands for a client that does not log in.
 pub(super) const ANONYMOUS: &str = "anonymous";
 
-/// A focused plan under construction, with the facts about its faults that the workload needs.
+/// A focused plan (one workload, one fault scenario) under construction. Also holds the facts about the faults that the
+/// workload generator needs, such as which member will lag.
 pub(super) struct FocusedPlanBuilder {
     pub(super) plan: Plan,
     /// Time for which the clients should run, in milliseconds.
     pub(super) duration_ms: u64,
     /// The member that the faults cause to lag, if any.
     pub(super) lagging_member: Option<u64>,
-    /// The member that restarts or joins, if a client should poll it during its start.
+    /// The member that restarts or joins the cluster. Set only if a client should poll that member while it starts.
     pub(super) starting_member: Option<u64>,
 }
 
@@ -35,7 +36,7 @@ impl FocusedPlanBuilder {
         insert_before_auth_enable(&mut self.plan.setup, op);
     }
 
-    /// Returns all members except the lagging one, to be used round-robin.
+    /// Returns a selector that cycles through all members except the lagging one.
     pub(super) fn up_to_date_members(&self) -> MemberSelector {
         let all = 1..=self.plan.cluster.members;
         MemberSelector::Rotate(
@@ -53,8 +54,8 @@ impl FocusedPlanBuilder {
         }
     }
 
-    /// Adds a client that logs in as `user` and spreads `ops` over the plan's duration. It retries as etcd's clients
-    /// do.
+    /// Adds a client that logs in as `user` and spreads `ops` over the plan's duration. The client retries failed calls
+    /// as etcd's clients do.
     pub(super) fn add_client(
         &mut self,
         user: &str,
@@ -76,7 +77,8 @@ impl FocusedPlanBuilder {
             .expect("a client was just added")
     }
 
-    /// Adds a fault that starts at `at_ms` and lasts `for_ms`. Returns its timing for further changes.
+    /// Adds a fault that starts at `at_ms` and lasts `for_ms`. Returns the fault's timing, so that the caller can
+    /// adjust it.
     pub(super) fn add_fault(&mut self, kind: FaultKind, at_ms: u64, for_ms: u64) -> &mut FaultTime {
         let when = FaultTime {
             at_ms: exactly(at_ms),

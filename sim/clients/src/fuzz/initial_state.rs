@@ -1,15 +1,17 @@
-//! The users, roles, permissions and keys of generated plans. The pools are small, so that calls often conflict.
+//! The users, roles, permissions and keys of generated plans. There are only a few of each, so that calls often
+//! conflict.
 
 use super::ops::{add_user, grant_role, plain_put};
 use crate::plan::Step;
 use crate::rng::Rng;
 use gatehouse_judge::record::{Grant, GrantKind, Op};
 
-/// Keys that clients write. They are adjacent in key order, so that range bounds fall on, between and next to them.
+/// Keys that clients write. They are close together in key order, so that the bounds of key ranges fall on, between and
+/// next to them.
 pub(super) const KEYS: [&str; 7] = ["a", "a0", "a1", "b", "b0", "c", "d"];
 
-/// Ranges used in grants and requests: single keys, adjacent ranges, nested ranges, open-ended ranges and the whole key
-/// space.
+/// Key ranges used in permissions and requests: single keys, adjacent ranges, nested ranges, open-ended ranges and the
+/// whole key space.
 pub(super) const RANGES: [(&str, &str); 12] = [
     ("a", ""),
     ("b", ""),
@@ -28,7 +30,7 @@ pub(super) const RANGES: [(&str, &str); 12] = [
 /// Roles that admins create and delete.
 pub(super) const ROLES: [&str; 3] = ["reader", "writer", "keeper"];
 
-/// The role that lets alice write a part of the keys at the start.
+/// The role that initially allows the user `alice` to write some of the keys.
 pub(super) const ALICES_ROLE: &str = ROLES[0];
 
 /// Users that admins create and delete. `boss` starts with the role `root`, and `dave` always starts without a role.
@@ -105,7 +107,7 @@ impl InitialState {
     }
 }
 
-/// Returns a permission of a random kind on a random range.
+/// Returns a permission of a random type (read, write or both) on a random key range.
 pub(super) fn random_grant(rng: &mut Rng) -> Grant {
     let (key, range_end) = rng.one_of(&RANGES);
     let kinds = [GrantKind::Read, GrantKind::Write, GrantKind::Readwrite];

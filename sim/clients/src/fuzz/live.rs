@@ -1,5 +1,5 @@
-//! Plans for real clusters, which can be observed only through client responses. These plans omit calls whose results
-//! depend on anything other than the clients' own calls.
+//! Generates test plans for real clusters, which can be observed only through client responses. These plans omit calls
+//! whose results the checker cannot predict from the clients' calls alone, such as lease calls.
 
 use super::broad::broad_plan;
 use super::ops::plain_get;
@@ -7,8 +7,8 @@ use super::profile::Profile;
 use crate::plan::{Cluster, Plan, RunExpectations, SimpleTokenConfig, Span, Step};
 use gatehouse_judge::record::Op;
 
-/// Factor by which pauses are shortened. A simulated message takes about ten times as long as one on a real local
-/// network.
+/// Factor by which the pauses between steps are shortened for a real cluster. A message on a real local network is
+/// about ten times as fast as a simulated one.
 const PAUSE_DIVISOR: u64 = 10;
 
 /// Time limit of one plan, in milliseconds. It is many times the usual duration.
@@ -31,7 +31,8 @@ pub fn live_plan(seed: u64) -> Plan {
 }
 
 /// Adapts `plan` to a real cluster. Removes the settings that only simulated members accept, and the calls whose
-/// results do not follow from the clients' calls alone. Returns the number of steps that were removed or replaced.
+/// results the checker cannot predict from the clients' calls alone. Returns the number of steps that were removed or
+/// replaced.
 pub fn for_real_members(plan: &mut Plan) -> usize {
     plan.cluster = Cluster {
         members: plan.cluster.members,
@@ -54,8 +55,8 @@ pub fn for_real_members(plan: &mut Plan) -> usize {
     omitted
 }
 
-/// Adapts `step` to a real cluster. Returns whether its call is checkable, and whether the step stays in the plan. An
-/// uncheckable step with a label stays as a plain read, because other steps may wait for the label.
+/// Adapts `step` to a real cluster, and returns `(is_checkable, is_kept)`. A step whose result cannot be checked is
+/// dropped, unless it has a label. Other steps may wait for that label, so such a step is replaced by a plain read.
 fn adapt_step(step: &mut Step) -> (bool, bool) {
     step.when.expect = None;
     (step.when.in_flight, step.when.json) = (None, false);
@@ -68,7 +69,8 @@ fn adapt_step(step: &mut Step) -> (bool, bool) {
     (false, step.when.label.is_some())
 }
 
-/// Removes leases and streaming from `op`. Returns whether its result then depends on the clients' calls alone.
+/// Removes the lease from a put and turns a streamed read into a plain one. Returns whether the checker can then
+/// predict the result of `op` from the clients' calls alone.
 fn make_checkable(op: &mut Op) -> bool {
     match op {
         op if op.has_options() => false,

@@ -1,11 +1,12 @@
-//! Generates plans from a seed, for fuzzing. The profile selects what the plans test, and the seed decides everything
-//! else. Each seed omits some kinds of calls and faults (swarm testing): a run that does a few things often reaches
-//! states that a run that does everything never reaches.
+//! Generates test plans from a seed, for fuzzing. The profile selects what the plans test, and the seed decides
+//! everything else. Each seed omits some kinds of calls and faults (swarm testing). A run that repeats a few kinds of
+//! actions reaches states that a run with all kinds does not.
 //!
 //! A generated plan is an ordinary plan: it can be written to a file, read, minimised and run without its seed. Each
 //! part of a plan has its own RNG, so that a change in one part does not affect the others.
 //!
-//! `broad` combines many of the `topics` in one plan, and `focused` combines one topic with one fault scenario.
+//! The `topics` module holds the workloads, such as leases or watches. `broad` combines many workloads in one plan, and
+//! `focused` combines one workload with one fault scenario.
 
 mod base;
 mod broad;
@@ -78,5 +79,5 @@ fn v3_plan(profile: Profile, seed: u64) -> Plan {
     focused::plan(profile, base_plan, rng)
 }
 
-/// Fraction of the seeds that produce a focused plan.
+/// Fraction of the seeds that produce a focused plan: a short plan with one workload and one fault scenario.
 const FOCUSED_SHARE: f64 = 0.55;

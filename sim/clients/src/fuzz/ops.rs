@@ -2,7 +2,8 @@
 
 use gatehouse_judge::record::{Grant, GrantKind, Op, WatchOptions};
 
-/// Returns the ID of `user`'s password with the given number. Number 1 is the initial password.
+/// Returns the placeholder, such as `alice-1`, by which plans refer to one of `user`'s passwords. Number 1 is the
+/// initial password.
 pub(super) fn password(user: &str, number: u64) -> String {
     format!("{user}-{number}")
 }

@@ -38,7 +38,7 @@ impl Profile {
         }
     }
 
-    /// Returns the profile whose plans are designed to expose `bug`.
+    /// Returns the fuzzing profile whose plans are designed to expose the planted bug `bug`.
     pub fn showing(bug: Bug) -> Profile {
         match bug {
             // These bugs need a restart, a snapshot, a membership change or data loss on a disk.

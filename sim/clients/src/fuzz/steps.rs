@@ -1,4 +1,4 @@
-//! Constructors for the steps, clients and delay windows that several generators use. None of them uses an RNG.
+//! Constructors for the steps, clients and injected delays that several plan generators use. None of them uses an RNG.
 
 use super::ops::login_as;
 use crate::plan::{Client, DelayWindow, MemberRole, MemberSelector, Span, Step};
@@ -19,7 +19,7 @@ pub(super) fn after(low: u64, high: u64, op: Op) -> Step {
     after_pause(Span { low, high }, op)
 }
 
-/// Returns a step that runs after `pause`, in milliseconds.
+/// Returns a step that runs after a random pause within the bounds `pause`, in milliseconds.
 pub(super) fn after_pause(pause: Span, op: Op) -> Step {
     let mut step = Step::plain(op);
     step.when.after_ms = Some(pause);
@@ -42,14 +42,14 @@ pub(super) fn login_step(user: &str) -> Step {
     Step::plain(login_as(user))
 }
 
-/// Inserts a set-up step before auth is enabled, while the anonymous set-up client still has all permissions.
+/// Inserts `op` into the set-up ahead of the step that enables auth. Until that step, the set-up client needs no login.
 pub(super) fn insert_before_auth_enable(setup: &mut Vec<Step>, op: Op) {
     let is_last = |step: &Step| step.op == Op::AuthEnable {};
     let at = setup.iter().position(is_last).unwrap_or(setup.len());
     setup.insert(at, Step::plain(op));
 }
 
-/// Returns a client without retries, copies or a certificate.
+/// Returns a client with default settings: it runs as a single instance, does not retry and has no TLS certificate.
 pub(super) fn new_client(name: &str, member: MemberSelector, steps: Vec<Step>) -> Client {
     Client {
         name: name.to_owned(),
@@ -61,8 +61,9 @@ pub(super) fn new_client(name: &str, member: MemberSelector, steps: Vec<Step>) -
     }
 }
 
-/// Delays every pass through the delay window `name` by `ms`, on `member` or on all members. Replaces any other delay
-/// in that window.
+/// Injects a delay of `ms` each time that the server reaches the delay window `name` (a named point in its code). The
+/// delay applies to `member`, or to all members if `member` is `None`. It replaces any delay already set for that
+/// window.
 pub(super) fn set_delay(windows: &mut Vec<DelayWindow>, name: &str, member: Option<u64>, ms: Span) {
     windows.retain(|window| window.name != name);
     windows.push(DelayWindow {
@@ -73,7 +74,7 @@ pub(super) fn set_delay(windows: &mut Vec<DelayWindow>, name: &str, member: Opti
     });
 }
 
-/// Calls [`set_delay`] unless the delay window `name` already has a delay.
+/// Calls [`set_delay`], unless `windows` already has a delay for the point in the server called `name`.
 pub(super) fn set_delay_if_absent(
     windows: &mut Vec<DelayWindow>,
     name: &str,

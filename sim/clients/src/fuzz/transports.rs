@@ -3,7 +3,8 @@
 use crate::plan::Client;
 use crate::rng::Rng;
 
-/// Fraction of the plans that use the JSON gateway, and independently the fraction that use concurrent calls.
+/// Fraction of the plans that send some calls through the JSON gateway. The same fraction of plans, chosen
+/// independently, sends some calls concurrently.
 const SEED_SHARE: f64 = 0.15;
 
 pub(super) fn vary(clients: &mut [Client], rng: &mut Rng) {

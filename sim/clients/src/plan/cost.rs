@@ -8,26 +8,27 @@ use gatehouse_judge::record::Op;
 /// Upper estimate of the bytes that a log entry and its raft messages need in addition to keys and values.
 const ENTRY_OVERHEAD_BYTES: u64 = 200;
 
-/// Number of rows that an idle simulated member processes in one compaction step.
+/// Number of database rows that a simulated member processes in one step of a compaction when it has no other load.
 const SWEEP_STEP_ROWS: u64 = 8;
 
-/// Time per round trip that packets queue behind those of other connections on a link with limited bandwidth, in
-/// milliseconds.
+/// Queueing delay per round trip on a network with limited bandwidth, in milliseconds. Packets wait this long behind
+/// those of other connections.
 const QUEUEING_MS: u64 = 40;
 
-/// Minimum number of bits that a link must carry in one heartbeat interval.
+/// Minimum number of bits that a network link must be able to carry per heartbeat interval for the cluster to count as
+/// healthy.
 const BITS_PER_HEARTBEAT_MIN: u64 = 12_800;
 
 /// Highest mean round-trip time at which a network counts as local, in milliseconds.
 const LOCAL_ROUND_TRIP_MS: u64 = 100;
 
-/// An estimate of the bytes and rows that a cluster must process.
+/// An estimate of the network bytes and database rows that a cluster must process.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct WorkEstimate {
     /// Bytes sent from the leader to each follower.
     pub bytes: u64,
-    /// Number of rows that each member writes.
+    /// Number of database rows that each member writes.
     pub rows: u64,
 }
 
@@ -76,13 +77,15 @@ impl Plan {
         2 * self.network.latency_ms.high + queueing
     }
 
-    /// Returns the mean round-trip time in milliseconds, or `None` if the network counts as local.
+    /// Returns the mean round-trip time in milliseconds if it is long, or `None` if it is short enough for a local
+    /// network.
     pub fn long_round_trip_ms(&self) -> Option<u64> {
         let latency = self.network.latency_ms;
         Some(latency.low + latency.high).filter(|ms| *ms > LOCAL_ROUND_TRIP_MS)
     }
 
-    /// Returns the longest sync time that the plan configures, in milliseconds, or 0 for default disks.
+    /// Returns the longest duration of a disk sync that the plan configures, in milliseconds, or 0 if the plan does not
+    /// set one.
     pub fn sync_ms(&self) -> u64 {
         self.cluster.sync_ms.map_or(0, |span| span.high)
     }
@@ -92,7 +95,7 @@ impl Plan {
         5_000 + 2 * self.cluster.election_ms
     }
 
-    /// Returns the total work of the set-up and all clients.
+    /// Returns an estimate of the bytes and database rows that the set-up and all clients cause the cluster to process.
     pub fn total_work(&self) -> WorkEstimate {
         let clients = self.clients.iter().flat_map(|client| {
             let copies = client.copies.unwrap_or(1);
@@ -104,7 +107,7 @@ impl Plan {
         work.fold(WorkEstimate::default(), WorkEstimate::plus)
     }
 
-    /// Returns the time that a link needs to transfer `work`, in milliseconds.
+    /// Returns the time needed to send the bytes of `work` from one member to another, in milliseconds.
     pub fn transfer_ms(&self, work: WorkEstimate) -> u64 {
         let bandwidth = self.network.bandwidth_kbit;
         bandwidth.map_or(0, |kbit| (work.bytes * 8).div_ceil(kbit))
@@ -116,8 +119,8 @@ impl Plan {
         (work.rows * row_us).div_ceil(1_000)
     }
 
-    /// Returns the shortest election timeout that suits the plan's costs, in milliseconds: five round trips plus two
-    /// iterations of the event loop.
+    /// Returns the shortest election timeout that is safe for the speed of the plan's network, disks and CPUs, in
+    /// milliseconds. It is five round trips plus two iterations of a member's event loop.
     pub fn suitable_election_ms(&self) -> u64 {
         // One iteration applies the work in flight, and runs a compaction step of twice that size.
         let rows = 3 * self.peak_work().rows + SWEEP_STEP_ROWS;
@@ -125,9 +128,13 @@ impl Plan {
         5 * self.round_trip_ms() + 2 * iteration_ms
     }
 
-    /// Returns whether the cluster must keep its leader and serve every call. This holds if the plan has no faults, the
-    /// election timeout suits the costs, the load fits within the request timeout, and every client waits at least that
-    /// long.
+    /// Returns whether the plan describes a healthy cluster, which must keep its leader and serve every call. This
+    /// requires that:
+    ///
+    /// - the plan has no faults;
+    /// - the election timeout is long enough for the speed of the network, disks and CPUs;
+    /// - every call can finish within the members' request timeout;
+    /// - no client times out before the members do.
     pub fn is_healthy(&self) -> bool {
         let (cluster, network) = (&self.cluster, &self.network);
         let is_undisturbed = self.faults.is_empty()
@@ -149,7 +156,7 @@ impl Plan {
             && self.longest_call_ms() <= self.request_timeout_ms()
     }
 
-    /// Returns the largest amount of work that can be in flight at once.
+    /// Returns an estimate of the most bytes and database rows that the clients can have in flight at once.
     fn peak_work(&self) -> WorkEstimate {
         let clients = self.clients.iter().map(|client| {
             let steps = client.steps.iter().map(|step| WorkEstimate::of(&step.op));
@@ -159,8 +166,8 @@ impl Plan {
         clients.fold(WorkEstimate::default(), WorkEstimate::plus)
     }
 
-    /// Returns an upper estimate of the duration of a call at a follower, in milliseconds. The call's data crosses a
-    /// link twice, and the follower may have to apply the whole log first.
+    /// Returns an upper bound on the duration of a call sent to a follower, in milliseconds. The call's data travels to
+    /// the leader and back, and the follower may have to apply the whole log before it responds.
     fn longest_call_ms(&self) -> u64 {
         2 * self.transfer_ms(self.peak_work())
             + self.apply_ms(self.total_work())
@@ -168,7 +175,8 @@ impl Plan {
     }
 }
 
-/// Returns whether [`WorkEstimate::of`] is an upper estimate for `op`, and the call waits only for the cluster's own work.
+/// Returns whether the duration of `op` can be bounded. For that, [`WorkEstimate::of`] must not underestimate its work,
+/// and the call must wait for nothing but the cluster's processing.
 fn has_known_cost(op: &Op) -> bool {
     match op {
         Op::Delete { range_end, .. } => range_end.is_empty(),

@@ -19,7 +19,8 @@ pub struct Fault {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct FaultTime {
-    /// Start of the fault, in milliseconds of virtual time after the clients have started or after the awaited step.
+    /// Start of the fault, in milliseconds of virtual time. It counts from the start of the clients or, if `wait_for`
+    /// or `wait_for_start` is set, from that step.
     pub at_ms: Span,
     /// Label of a step. If set, `at_ms` counts from the time at which that step returns.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -68,7 +69,7 @@ pub enum FaultKind {
         /// The member to resume.
         member: MemberSelector,
     },
-    /// Cuts the links between two groups of members. Clients can still reach both groups.
+    /// Partitions the network between two groups of members. Clients can still reach both groups.
     Partition {
         /// The members of the first group.
         a: Vec<u64>,
@@ -87,9 +88,9 @@ pub enum FaultKind {
         #[serde(default, skip_serializing_if = "Direction::is_both")]
         direction: Direction,
     },
-    /// Cuts a member, usually the leader, off from its peers until they have elected a leader, and reconnects it
-    /// `for_ms` later. Clients can still reach it, so their proposals form an uncommitted log tail that must later be
-    /// truncated.
+    /// Cuts a member, usually the leader, off from its peers. The member is reconnected `for_ms` after the peers have
+    /// elected a leader. Clients can still reach the member, so their proposals form an uncommitted log tail that must
+    /// later be truncated.
     CutPeers {
         /// The member to cut off.
         member: MemberSelector,
@@ -104,7 +105,8 @@ pub enum FaultKind {
         /// The new one-way latency, in milliseconds.
         ms: Span,
     },
-    /// Slows down the links between two groups of members: they hold messages back and deliver them in bursts.
+    /// Slows down the network links between two groups of members. The links hold messages back and deliver them in
+    /// bursts.
     SlowLink {
         /// The members of the first group.
         a: Vec<u64>,
@@ -112,7 +114,7 @@ pub enum FaultKind {
         b: Vec<u64>,
         /// Time for which messages are held back, in milliseconds.
         ms: Span,
-        /// The directions in which the links are slow.
+        /// The directions in which messages are held back.
         #[serde(default, skip_serializing_if = "Direction::is_both")]
         direction: Direction,
     },
@@ -142,8 +144,8 @@ pub enum FaultKind {
         /// Offset from the true time, in milliseconds. A negative value sets the clock back.
         ms: i64,
     },
-    /// Cuts a member's power after a number of further disk operations, so that it can crash in the middle of a commit.
-    /// The member restarts `for_ms` later.
+    /// Cuts a member's power once it has performed a given number of disk operations, so that it can crash in the
+    /// middle of a commit to disk. The member restarts `for_ms` later.
     PowerCut {
         /// The member that loses power.
         member: MemberSelector,
@@ -155,7 +157,7 @@ pub enum FaultKind {
     DiskRot {
         /// The member whose disk is corrupted.
         member: MemberSelector,
-        /// Number of bytes to corrupt. All of them are in allocated blocks.
+        /// Number of bytes to corrupt. Only bytes in allocated disk blocks are chosen.
         #[serde(default = "one", skip_serializing_if = "is_one")]
         bytes: u64,
         /// Whether the member keeps running while its disk is corrupted.
@@ -163,24 +165,25 @@ pub enum FaultKind {
         running: bool,
     },
     /// Erases a member's disk. The member's power is cut first, and after `for_ms` it restarts with an empty disk and
-    /// its old identity. Its peers still know it, and the member must detect that.
+    /// its old identity. The member must detect that its peers already know it, and that it has therefore lost its
+    /// data.
     DiskLoss {
         /// The member whose disk is erased.
         member: MemberSelector,
     },
-    /// Makes a member's disk operations fail with an I/O error. When the fault ends, a member that stopped because of
-    /// it restarts.
+    /// Makes a member's disk operations fail with an I/O error. If the member stops because of the errors, it is
+    /// restarted when the fault ends.
     DiskError {
         /// The member whose disk fails.
         member: MemberSelector,
         /// The kind of operation that fails.
         operation: DiskOperation,
-        /// Number of operations that fail. By default, all fail until the fault ends.
+        /// Number of operations that fail. By default, all operations of that kind fail until the fault ends.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         next: Option<u64>,
     },
-    /// Limits the free space on a member's disk, so that a write that needs more fails. When the fault ends, the limit
-    /// is lifted, and a member that stopped because of it restarts.
+    /// Limits the free space on a member's disk, so that a write that needs more space fails. When the fault ends, the
+    /// limit is lifted, and the member is restarted if it has stopped because of the full disk.
     DiskFull {
         /// The member whose disk is full.
         member: MemberSelector,
@@ -210,10 +213,10 @@ pub struct MessageFaultRates {
     /// Fraction of messages that never arrive.
     #[serde(default)]
     pub lost: f64,
-    /// Fraction of the remaining messages that arrive twice. The second copy is delayed.
+    /// Fraction of messages that arrive twice, among those that are not lost. The second copy is delayed.
     #[serde(default)]
     pub twice: f64,
-    /// Fraction of the remaining messages that are delayed.
+    /// Fraction of messages that are delayed, among those that are neither lost nor duplicated.
     #[serde(default)]
     pub late: f64,
     /// Length of the delay, in milliseconds.
@@ -226,7 +229,7 @@ pub struct MessageFaultRates {
 pub enum DiskOperation {
     /// A write.
     Write,
-    /// A sync. When it fails, part of the data that it should have made durable is lost.
+    /// A sync (fsync). A failed sync loses part of the data that it should have made durable.
     Sync,
 }
 
@@ -242,7 +245,7 @@ fn is_one(count: &u64) -> bool {
     *count == 1
 }
 
-/// The directions of a link that a network fault affects.
+/// The directions of a network link that a fault affects.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Direction {

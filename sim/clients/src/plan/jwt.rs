@@ -1,4 +1,4 @@
-//! Plan settings for clusters that use JWTs, and for JWTs that are signed outside the cluster.
+//! Plan settings for clusters that use JWTs, and for JWTs that a client signs itself.
 
 use gatehouse_judge::record::SignedRules;
 use serde::{Deserialize, Serialize};
@@ -9,7 +9,8 @@ pub(super) const METHODS: [&str; 12] = [
     "ES384", "EdDSA",
 ];
 
-/// Settings of a cluster whose logins return JWTs. The keys are built in, so that a seed always produces the same run.
+/// Settings of a cluster whose logins return JWTs. The signing keys are built into the simulator, so that a seed always
+/// produces the same run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct JwtConfig {
@@ -41,14 +42,15 @@ impl JwtConfig {
         }
     }
 
-    /// Returns whether the method uses one shared key, so that every member that verifies can also sign.
+    /// Returns whether the signing method uses one shared secret, so that every member that can verify a JWT can also
+    /// sign one.
     pub(super) fn is_symmetric(&self) -> bool {
         self.method.starts_with("HS")
     }
 }
 
-/// A JWT that is signed outside the cluster with the private key, without a login. It carries the auth revision that an
-/// `auth-status` step returned.
+/// A JWT that a client signs itself with the cluster's private key, instead of logging in. The JWT carries the auth
+/// revision that an `auth-status` step returned.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct ExternalJwt {
@@ -56,7 +58,8 @@ pub struct ExternalJwt {
     pub user: String,
     /// Token lifetime, in seconds. 0 gives a token that has already expired.
     pub ttl_s: u64,
-    /// Offset added to the auth revision in the token.
+    /// Offset to add to the cluster's auth revision before it is put in the token, to simulate an outdated or future
+    /// revision.
     #[serde(skip_serializing_if = "is_zero")]
     pub revision_off: i64,
     /// Whether to sign with a key that no member trusts.

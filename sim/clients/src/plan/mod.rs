@@ -1,6 +1,6 @@
-//! Plans. A plan describes everything about a run except its seed: the cluster, the set-up, the clients' steps, faults,
-//! delay windows, a planted bug and the minimum that the run must observe. Scenario files, the fuzzer and the minimiser
-//! all produce plans. The build, the plan and the seed determine a run completely.
+//! Test plans. A plan describes everything about a run except its seed: the cluster, the set-up, the clients' steps,
+//! faults, injected delays, a planted bug, and the minimum activity that the run must show. Scenario files, the fuzzer
+//! and the minimiser all produce plans. The build, the plan and the seed determine a run completely.
 //!
 //! Parsing rejects unknown fields and reports their line. [`Plan::check`] rejects values that cannot be run. This
 //! module does not run plans.
@@ -46,10 +46,12 @@ pub struct Plan {
     /// The plan's purpose, shown in reports.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub why: String,
-    /// Seeds that `cargo test` and `run` use by default. The first must expose every bug in `shows`.
+    /// Seeds that `cargo test` and `gatehouse-sim run` use by default. A run with the first seed must expose every
+    /// planted bug listed in `shows`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub seeds: Vec<u64>,
-    /// A planted bug to switch on when the plan runs. Set in plans that were saved from a failing run.
+    /// A planted bug (a known bug that the simulator can switch on) to enable when the plan runs. Set in plans that
+    /// were saved from a failing run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bug: Option<String>,
     /// The planted bugs that this plan was written to expose.
@@ -58,7 +60,8 @@ pub struct Plan {
     /// Virtual time after which the run counts as stuck, in milliseconds.
     #[serde(default = "default_limit_ms", skip_serializing_if = "is_default_limit")]
     pub limit_ms: u64,
-    /// Set-up steps, which finish before the clients start. An implicit client retries each until it succeeds.
+    /// Set-up steps, which finish before the clients start. A built-in client runs them in order, and retries each
+    /// until it succeeds.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub setup: Vec<Step>,
     /// The number of members and their configuration.
@@ -70,10 +73,10 @@ pub struct Plan {
     /// Latency, loss and bandwidth of the network.
     #[serde(default)]
     pub network: Network,
-    /// The user with which the liveness check verifies, at the end of the run, that the cluster has recovered.
+    /// Settings of the liveness check, which logs in at the end of the run and verifies that the cluster has recovered.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub liveness: Option<LivenessCheck>,
-    /// The minimum that the run must observe in order to count.
+    /// The minimum activity, such as successful logins, that a run must show for its result to be meaningful.
     #[serde(default)]
     pub expect: RunExpectations,
     /// The clients, which all run concurrently.
@@ -82,7 +85,7 @@ pub struct Plan {
     /// The faults injected while the clients run.
     #[serde(default, rename = "fault", skip_serializing_if = "Vec::is_empty")]
     pub faults: Vec<Fault>,
-    /// The delay windows in which the run adds delays.
+    /// The delays that the simulator injects at named points in the server (delay windows).
     #[serde(default, rename = "window", skip_serializing_if = "Vec::is_empty")]
     pub windows: Vec<DelayWindow>,
 }
@@ -105,19 +108,19 @@ fn is_default_limit(limit_ms: &u64) -> bool {
 pub struct Cluster {
     /// Number of initial members, from 1 to 7. Members are numbered from 1.
     pub members: u64,
-    /// Number of spare machines, numbered after the members. A spare joins once it is added (`member-add`) and started
-    /// (fault `join`).
+    /// Number of spare machines, which are not members at the start. Their numbers follow those of the members. A spare
+    /// becomes a member once a `member-add` step has added it and a `join` fault has started it.
     #[serde(skip_serializing_if = "is_zero")]
     pub spares: u64,
     /// Heartbeat interval (one raft tick), in milliseconds.
     pub heartbeat_ms: u64,
     /// Election timeout, in milliseconds. Must be at least five heartbeats.
     pub election_ms: u64,
-    /// Duration of each sync on every disk, in milliseconds. The default is 0.5 to 4.5.
+    /// Duration of each disk sync on all members, in milliseconds. The default is 0.5 to 4.5.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub sync_ms: Option<Span>,
-    /// CPU time for each row that a member applies, compacts or defragments, in microseconds. The seed picks one value
-    /// per member.
+    /// CPU time that a member needs for each database row that it writes, compacts or defragments, in microseconds.
+    /// Each member gets one random value from this range.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub row_us: Option<Span>,
     /// Clock drift of each member in parts per million, in member order. A positive value makes the clock fast. Members
@@ -128,18 +131,19 @@ pub struct Cluster {
     /// version.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub versions: Vec<String>,
-    /// Number of applied entries after which a member truncates its log. A follower that needs truncated entries gets a
-    /// snapshot.
+    /// Number of applied log entries after which a member truncates its raft log. A follower that needs truncated
+    /// entries gets a snapshot.
     #[serde(skip_serializing_if = "is_default_snapshot_count")]
     pub snapshot_count: u64,
-    /// Size at which a snapshot is split into parts, in bytes.
+    /// Size of the parts into which a snapshot is split for transfer, in bytes.
     #[serde(skip_serializing_if = "is_default_snapshot_part")]
     pub snapshot_part_bytes: usize,
     /// Interval of the corruption check, in which the leader compares the states of all members, in milliseconds. 0
     /// disables the check.
     #[serde(skip_serializing_if = "is_zero")]
     pub compare_ms: u64,
-    /// Whether a starting member compares its state with that of its peers before it serves clients.
+    /// Whether a starting member runs a corruption check, comparing its state with that of its peers, before it serves
+    /// clients.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub compare_at_start: bool,
     /// Whether all connections use TLS. A client without a token is then authenticated by its certificate's CN.
@@ -191,14 +195,15 @@ impl Default for Cluster {
     }
 }
 
-/// A planted bug that a plan is expected to expose. Written as the bug's slug, or as `{ bug = "…", by = ["client"] }`.
+/// A planted bug that a plan is expected to expose. In a plan file, it is written as the bug's name, or as `{ bug =
+/// "…", by = ["client"] }`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "ShownBugRepr", into = "ShownBugRepr")]
 pub struct ShownBug {
-    /// Slug of the planted bug.
+    /// Name (slug) of the planted bug.
     pub bug: String,
-    /// Names of clients. On the first pinned seed, the first call named in the verdict must belong to one of them. If
-    /// empty, any client is accepted.
+    /// Names of the clients that are expected to expose the bug. In a run with the plan's first seed, the first call
+    /// that the verdict names must come from one of these clients. If the list is empty, any client is accepted.
     pub by: Vec<String>,
 }
 
@@ -276,7 +281,8 @@ impl Default for SimpleTokenConfig {
 pub struct Network {
     /// One-way latency of a message, in milliseconds.
     pub latency_ms: Span,
-    /// Fraction of messages that are lost, from 0 to 0.5. Within a connection, a loss causes a delay, as with TCP.
+    /// Fraction of messages that are lost, from 0 to 0.5. Within a connection, a lost message is delayed instead, as
+    /// with a TCP retransmission.
     pub loss: f64,
     /// Bandwidth from each member to each other member, in kbit/s. The default is unlimited.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -293,13 +299,14 @@ impl Default for Network {
     }
 }
 
-/// The user and key of the liveness check, which logs in and writes on every member after the faults are healed.
+/// The user and KV key of the liveness check. After all faults have ended, this check logs in and writes on every
+/// member.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct LivenessCheck {
-    /// The user to log in as. Must have the role `root`, because the check also reads the members' hashes.
+    /// The user to log in as. Must have the role `root`, because the liveness check also calls HashKV on the members.
     pub user: String,
-    /// ID of the user's password at the end of the plan.
+    /// The user's password at the end of the plan, as a placeholder such as `root-1`.
     pub password: String,
     /// The key that the check writes.
     #[serde(default = "default_liveness_key")]
@@ -310,7 +317,8 @@ fn default_liveness_key() -> String {
     "liveness".to_owned()
 }
 
-/// A client in a plan. Its steps run in order, so it has several calls in flight only in a step with `in_flight`.
+/// A client in a plan. It runs its steps in order, one call at a time, unless a step sets `in_flight` to send
+/// concurrent calls.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Client {
@@ -322,14 +330,17 @@ pub struct Client {
     /// The member or members to which the client sends its calls.
     #[serde(default)]
     pub member: MemberSelector,
-    /// Whether the client retries as etcd's documentation advises. It then retries reads and logins on another member
-    /// when one is unavailable, any call that was certainly not executed, and, after a new login, any call whose token
-    /// was rejected. Each retry is a separate call in the history.
+    /// Whether the client retries as etcd's documentation advises. Each retry is a separate call in the history. The
+    /// client retries:
+    ///
+    /// - reads and logins on another member, when a member is unavailable;
+    /// - any call that was certainly not executed;
+    /// - any call whose token was rejected, after logging in again.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub retry: bool,
-    /// Number of identical clients to run, each with its own random stream. They are named `name-1`, `name-2` and so
-    /// on. The default is 1. The steps of a client with copies cannot have labels, but can wait for those of other
-    /// clients.
+    /// Number of identical clients to run, each with its own random number generator. The default is 1. The copies are
+    /// named `name-1`, `name-2` and so on. If this field is set, the client's steps cannot have labels, but can wait
+    /// for the labelled steps of other clients.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub copies: Option<u64>,
     /// The client's steps, in order.
@@ -337,14 +348,15 @@ pub struct Client {
 }
 
 impl Cluster {
-    /// Returns the number of machines, including spares.
+    /// Returns the number of initial members plus the number of spare machines, which can join later.
     pub fn machines(&self) -> u64 {
         self.members.saturating_add(self.spares)
     }
 }
 
 impl Plan {
-    /// Returns the number of calls that all clients make, counting repetitions and copies but not retries.
+    /// Returns the total number of calls that the clients make. Repeated steps and copies of clients are counted;
+    /// retries are not.
     pub fn calls(&self) -> u64 {
         self.clients
             .iter()
@@ -417,7 +429,7 @@ pub enum MemberSelector {
     One(u64),
     /// The listed members, round-robin.
     Rotate(Vec<u64>),
-    /// A member chosen by its role at the time of the call or fault.
+    /// The member that has a given raft role, such as leader, at the time of the call or fault.
     Named(MemberRole),
 }
 
@@ -427,7 +439,7 @@ impl Default for MemberSelector {
     }
 }
 
-/// Selects a member by its role at the time of a call or fault.
+/// Selects a member by its raft role at the time of a call or fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum MemberRole {
@@ -441,19 +453,20 @@ pub enum MemberRole {
     LastFollower,
 }
 
-/// A delay in virtual time that the run adds at a named point between two steps of the server. Like faults, the delays
-/// stop when the clients have finished.
+/// A delay that the simulator injects at a named point in the server's code, so that other events can happen in
+/// between. Like faults, delays are no longer injected once the clients have finished.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct DelayWindow {
-    /// Name of the delay window, as returned by `gatehouse::window::DelayWindow::name`.
+    /// Name of the point in the server at which to inject the delay, as returned by
+    /// `gatehouse::window::DelayWindow::name`.
     pub name: String,
     /// The only member on which to add the delay. The default is all members.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub member: Option<u64>,
     /// Length of the delay, in milliseconds.
     pub ms: Span,
-    /// Probability that a pass through the window is delayed, from 0 to 1.
+    /// Probability that the delay is injected each time that the server reaches the named point, from 0 to 1.
     #[serde(default = "always", skip_serializing_if = "is_always")]
     pub chance: f64,
 }
@@ -470,9 +483,11 @@ fn is_always(chance: &f64) -> bool {
     *chance >= 1.0
 }
 
-/// The minimum that a run must observe. A run that observes less proves nothing, and its verdict is `undecided`.
+/// The minimum activity that a run must show, such as a number of successful logins. A run with less activity proves
+/// nothing, and its verdict is `undecided`.
 ///
-/// `max_gap_ms` is different: it is an expectation of the scenario itself, which `--general` disables.
+/// The field `max_gap_ms` is not such a minimum. It is an assertion specific to the scenario, which the flag
+/// `--general` disables.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct RunExpectations {
@@ -488,11 +503,13 @@ pub struct RunExpectations {
     /// Minimum number of calls rejected for lack of permission.
     #[serde(skip_serializing_if = "is_zero")]
     pub denied: u64,
-    /// Minimum number of times that each named delay window or coverage point is reached.
+    /// Minimum number of times that the run must reach each named point: a delay window in the server, or a coverage
+    /// point (a rare situation that the simulator counts).
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub marks: BTreeMap<String, u64>,
-    /// Maximum time that a client with `retry` may wait for a successful call, in milliseconds. Measured from the start
-    /// of the first call after a success until the next success, so that the client's own pauses do not count.
+    /// Maximum time that a client with `retry` may wait for a successful call, in milliseconds. The wait starts when
+    /// the client sends its first call after a success, and ends at the next success. The client's pause after a
+    /// success therefore does not count.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_gap_ms: Option<u64>,
 }

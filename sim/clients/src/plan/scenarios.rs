@@ -1,5 +1,5 @@
-//! Finds scenarios: in named files, in the `scenarios/` directory or, if that has none, among those built into the
-//! program.
+//! Finds scenarios (stored test plans). They come from files that the user names or from the `scenarios/` directory. If
+//! that directory has none, the scenarios built into the program are used.
 
 use super::suggestions::nearest;
 use super::{Plan, ReadError, read};
@@ -11,7 +11,7 @@ use std::sync::Arc;
 // See the build script.
 include!(concat!(env!("OUT_DIR"), "/built_in.rs"));
 
-/// A scenario's plan and its source.
+/// A scenario (a stored test plan), with the file that it came from.
 #[derive(Clone, Debug)]
 pub struct Scenario {
     /// Path of the scenario's file, or only the name for a built-in scenario.
@@ -63,8 +63,8 @@ pub enum ScenarioError {
     },
 }
 
-/// Returns the scenario directory. This is `scenarios` in the working directory if that exists or if the program has
-/// built-in scenarios. Otherwise it is the directory in the source tree from which the program was built.
+/// Returns the scenario directory. This is `./scenarios` if that directory exists or if the program has built-in
+/// scenarios. Otherwise it is the `scenarios` directory of the source tree from which the program was built.
 pub fn directory() -> PathBuf {
     let here = PathBuf::from("scenarios");
     if here.is_dir() || !BUILT_IN.is_empty() {
@@ -84,7 +84,7 @@ pub fn all() -> Result<Vec<Scenario>, ScenarioError> {
     load_directory(directory(), BUILT_IN)
 }
 
-/// Returns the plans that found real bugs, from `scenarios/found`, sorted by file name.
+/// Returns the plans in `scenarios/found`, sorted by file name. Each of them once exposed a real bug.
 ///
 /// # Errors
 /// Fails in the same cases as [`all`].
@@ -163,7 +163,7 @@ fn scenario_files(path: &Path) -> Result<Vec<PathBuf>, ScenarioError> {
     Ok(files)
 }
 
-/// Loads the plans in `files`, in order. An entry that is not an existing file may be the name of a scenario.
+/// Loads the plans in `files`, in order. A path that does not exist is also tried as the name of a scenario.
 ///
 /// # Errors
 /// Returns the error for the first file that cannot be loaded.
@@ -217,7 +217,8 @@ fn from_file(file: &Path) -> Result<Scenario, ScenarioError> {
 /// Returns the scenario called `name`.
 ///
 /// # Errors
-/// Fails in the same cases as [`all`], or if no scenario has this name. That error suggests the most similar name.
+/// Fails in the same cases as [`all`]. Also fails if no scenario has this name, and then suggests the most similar
+/// name.
 pub fn named(name: &str) -> Result<Scenario, ScenarioError> {
     let scenarios = all()?;
     let names = scenarios.iter().map(|scenario| scenario.plan.name.as_str());

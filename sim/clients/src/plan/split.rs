@@ -1,5 +1,5 @@
-//! Deserialises one table into two types. serde's `flatten` cannot reject unknown fields, and a plan with a misspelt
-//! field must not run with a different meaning.
+//! Deserialises one TOML table into two types. serde's `flatten` is not used because it cannot reject unknown fields,
+//! so a misspelt field would silently change the meaning of a plan.
 
 use serde::de::{DeserializeOwned, Deserializer, Error, MapAccess, Visitor};
 use std::marker::PhantomData;
@@ -21,8 +21,8 @@ where
     })
 }
 
-/// The visitor behind `split`. It does all the work inside `visit_map`, because only errors raised there get the
-/// table's line number.
+/// The serde visitor that implements `split`. It does all the work inside `visit_map`, because only errors raised there
+/// get the TOML table's line number.
 struct SplitVisitor<Own, Rest> {
     own: &'static [&'static str],
     types: PhantomData<(Own, Rest)>,

@@ -10,7 +10,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 /// Default client-side timeout of a call, in milliseconds.
 pub const TIMEOUT_MS: u64 = 2_000;
 
-/// Name of the session used by steps that do not set `session`.
+/// Name of the login session, which holds a client's token, that a step uses if it does not set `session`.
 pub const DEFAULT_SESSION: &str = "default";
 
 /// One step of a client or of the set-up.
@@ -28,7 +28,7 @@ pub struct Step {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct StepOptions {
-    /// Pause before the call, in milliseconds. It starts after any wait for a label.
+    /// Pause before the call, in milliseconds. If the step waits for another step, the pause starts after that wait.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub after_ms: Option<Span>,
     /// A name by which other steps and faults can wait for this step.
@@ -43,15 +43,15 @@ pub struct StepOptions {
     /// The member to send this step to. Overrides the client's `member`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub member: Option<MemberSelector>,
-    /// Name of the client's session to use. A login stores its token in the session, and any other step sends the
-    /// session's token.
+    /// Name of the login session to use, so that a client can hold several tokens. A login stores its token under this
+    /// name, and any other step sends the token stored under it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub session: Option<String>,
     /// Whether to send the call without a token.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub anonymous: bool,
-    /// Label of a login, by any client, whose token this step sends. The step waits for that login, and is skipped if
-    /// the login returned no token.
+    /// Label of a login step, which may belong to any client. This step waits for that login and sends its token. This
+    /// step is skipped if the login returned no token.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub use_token_of: Option<String>,
     /// Number of times that the step runs, each time with new random choices. The default is 1.
@@ -63,16 +63,16 @@ pub struct StepOptions {
     /// The outcome that the scenario expects. An unknown outcome satisfies any expectation.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub expect: Option<ExpectedOutcome>,
-    /// For an `auth-status` step: a JWT to sign outside the cluster with the returned auth revision. The token is used
-    /// as if the step were a login.
+    /// Makes an `auth-status` step act as a login. The client signs this JWT itself, puts the auth revision from the
+    /// response into it, and uses it for later steps.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub issue: Option<ExternalJwt>,
-    /// Number of copies of the call to send concurrently over one connection. Keep-alives share one stream, and lease
-    /// calls use consecutive lease IDs.
+    /// Number of copies of the call to send concurrently over one connection. Copies of a lease call get consecutive
+    /// lease IDs, and copies of a keep-alive share one stream.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub in_flight: Option<u64>,
-    /// Whether a watch starts after the last event or progress notification of the client's previous watch, as etcd's
-    /// clients do.
+    /// Whether this watch resumes the client's previous watch, as etcd's clients do. It then starts after the last
+    /// event or progress notification that the previous watch received.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub resume: bool,
     /// Whether to send the call through the JSON gateway.
@@ -202,12 +202,13 @@ impl Step {
         matches!(self.op, Op::Login { .. }) || self.when.issue.is_some()
     }
 
-    /// Returns the labels that the step waits for.
+    /// Returns the labels of the other steps that this step waits for.
     pub fn awaited(&self) -> impl Iterator<Item = &str> {
         self.waits().map(|(_, label)| label)
     }
 
-    /// Returns the labels that the step waits for, each with the name of the field that holds it.
+    /// Returns the labels of the other steps that this step waits for, as pairs of the field's name (such as
+    /// `wait_for`) and the label.
     pub fn waits(&self) -> impl Iterator<Item = (&'static str, &str)> {
         [
             ("wait_for", &self.when.wait_for),

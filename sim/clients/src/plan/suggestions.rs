@@ -15,7 +15,7 @@ pub(crate) fn nearest<'n>(
         .min_by_key(|name| edit_distance(&typed, name))
 }
 
-/// Returns every name that [`Bug::named`] accepts: each bug's slug, followed by the slugs of its variants.
+/// Returns every name that [`Bug::named`] accepts: the name of each planted bug, followed by the names of its variants.
 pub fn bug_names() -> Vec<&'static str> {
     let mut names = Vec::new();
     for slug in Bug::ALL.map(Bug::slug) {

@@ -59,8 +59,8 @@ fn write_section(text: &mut String, heading: &str, section: &Value) {
     }
 }
 
-/// Writes a list with one element per line. An empty `setup` is omitted, but an empty `steps` is written, because that
-/// field is required.
+/// Writes the TOML array `name` with one element per line. An empty `setup` array is omitted. An empty `steps` array is
+/// written, because that field is required.
 fn write_list(text: &mut String, name: &str, all: &[Value]) {
     if all.is_empty() && name == "setup" {
         return;

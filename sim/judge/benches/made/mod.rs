@@ -12,7 +12,7 @@ pub(crate) struct HistoryParams {
     pub(crate) keys: u64,
     /// Percentage of responses that are lost.
     pub(crate) lost: u64,
-    /// Whether one get near the end returns a wrong value, derived from the key's previous value.
+    /// Whether to make the history non-linearizable: one get near the end then returns a value that was never written.
     pub(crate) is_wrong: bool,
 }
 
@@ -42,7 +42,7 @@ enum ClientStep {
     Return(Call),
 }
 
-/// Generates a history as EDN, one event per line.
+/// Generates a history in Jepsen's EDN format, one event per line.
 pub(crate) fn history(seed: u64, size: HistoryParams) -> String {
     let mut rng = Xorshift(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1);
     let mut text = String::new();

@@ -4,12 +4,15 @@
 use crate::record::{Event, History, What};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Time that a stable cluster may take to commit an entry, notice a deadline or notify a client. It is far above a
-/// round trip and a tick, so it is exceeded only if the step never happens.
+/// Time that a fault-free cluster is allowed for committing a log entry, noticing a deadline or notifying a client, in
+/// microseconds. It is far longer than a network round trip plus a raft tick, so it is exceeded only if the action
+/// never happens.
 pub(super) const SLACK_US: u64 = 2_000_000;
 
-/// Prefixes of the events that start and end each kind of fault (`sim/src/run/faults/mod.rs`, `run/cluster/mod.rs`).
-/// The rest of the event names the target. A `restart` ends a `kill`, and is a brief disturbance even without one.
+/// For each kind of fault, the prefixes of the event descriptions that mark its start and its end (see
+/// `sim/src/run/faults/mod.rs` and `run/cluster/mod.rs`). The rest of a description names the affected members.
+///
+/// A `restart` event ends a `kill`. Even without a preceding `kill`, it makes the cluster briefly unstable.
 const FAULT_PREFIXES: [(&str, &str); 8] = [
     ("kill ", "restart "),
     ("pause ", "resume "),
@@ -21,7 +24,8 @@ const FAULT_PREFIXES: [(&str, &str); 8] = [
     ("garble ", "messages as before"),
 ];
 
-/// Texts that start and end each kind of disk fault, after `disk of n1 ` (`sim/src/run/faults/disk.rs`).
+/// For each kind of disk fault, the texts that mark its start and its end. In an event description they follow a prefix
+/// such as `disk of n1 ` (see `sim/src/run/faults/disk.rs`).
 const DISK_FAULT_TEXTS: [(&str, &str); 4] = [
     ("stalls", "goes on"),
     ("syncs in ", "as fast as before"),
@@ -29,30 +33,35 @@ const DISK_FAULT_TEXTS: [(&str, &str); 4] = [
     ("fails: ", "mended"),
 ];
 
-/// Fragment of the event for a truncation of conflicting log entries. That is normal in raft and no disturbance.
+/// Text that identifies the event in which a member truncates conflicting log entries. This is normal in raft, so it
+/// does not make the cluster unstable.
 const TAIL_REMOVED: &str = " removed the log's entries ";
 
-/// Prefix of a clock fault, which is no disturbance: every time limit allows for the drift, and TTLs do not use the
-/// wall clock.
+/// Prefix of the description of a clock fault. Such a fault does not make the cluster unstable, because every time
+/// limit allows for clock drift and TTLs do not use the wall clock.
 const CLOCK: &str = "clock of ";
 
-/// Prefix of a version change, which is no disturbance: it takes effect at the next start, which has its own event.
+/// Prefix of the event that installs another server version on a member. It does not make the cluster unstable, because
+/// it takes effect only when the member restarts, which is a separate event.
 const VERSION: &str = "install ";
 
-/// Text of the event that ends all faults except slow links, which have their own end event.
+/// Description of the event that ends all faults at once. Slow network links are the exception: they have their own end
+/// event.
 const HEAL: &str = "heal";
 
-/// The intervals of a run in which the cluster was not stable.
+/// The time intervals of a run in which the cluster was unstable because of a fault, a restart, a leader change or a
+/// missing leader.
 #[derive(Debug, Default)]
 pub(super) struct Disturbances {
-    /// Start of each interval, and the latest end of this and all earlier intervals, in microseconds.
+    /// `(start, end)` of each interval in microseconds, sorted by start. `end` is a running maximum, so it is never
+    /// below the end of an earlier interval.
     intervals: Vec<(u64, u64)>,
     /// Time of the history's last event, in microseconds.
     end_us: u64,
 }
 
 impl Disturbances {
-    /// Collects the disturbances in `history`.
+    /// Finds the intervals of `history` in which the cluster was unstable.
     pub(super) fn of(history: &History) -> Disturbances {
         let mut disturbances = Disturbances::default();
         let mut state = ClusterCondition::default();
@@ -76,7 +85,7 @@ impl Disturbances {
         disturbances
     }
 
-    /// Returns the last time up to `at_us` at which the cluster was disturbed, in microseconds.
+    /// Returns the latest time, at or before `at_us`, at which the cluster was unstable, in microseconds.
     pub(super) fn last_disturbed_at(&self, at_us: u64) -> u64 {
         let begun = self.intervals.partition_point(|(from, _)| *from <= at_us);
         let last = self.intervals[..begun].last();
@@ -88,8 +97,8 @@ impl Disturbances {
         to_us <= self.end_us && self.last_disturbed_at(to_us) < from_us
     }
 
-    /// Returns the first time at which the cluster has been stable for `length_us`, counting from `from_us` at the
-    /// earliest. Returns `None` if the history ends before then.
+    /// Finds the first period of length `length_us` that starts at or after `from_us` and in which the cluster is
+    /// stable, and returns the time at which it ends. Returns `None` if the history ends first.
     pub(super) fn first_stable_for(&self, from_us: u64, length_us: u64) -> Option<u64> {
         let over = self.intervals.partition_point(|(_, to)| *to <= from_us);
         let mut since_us = from_us;
@@ -109,11 +118,12 @@ impl Disturbances {
     }
 }
 
-/// The current leaders and active faults, while the events are scanned.
+/// Tracks the current leaders and the active faults during a scan of a history's events.
 #[derive(Debug, Default)]
 struct ClusterCondition {
     leaders: BTreeSet<u64>,
-    /// Number of active faults, by kind (an index into [`FAULT_PREFIXES`] followed by [`DISK_FAULT_TEXTS`]) and target.
+    /// Number of active faults for each `(fault kind, affected members)`. The kind is an index into the concatenation
+    /// of [`FAULT_PREFIXES`] and [`DISK_FAULT_TEXTS`].
     faults: BTreeMap<(usize, String), u64>,
     /// Whether an unrecognised fault has occurred. It counts as active until the faults are healed.
     unknown: bool,
@@ -124,7 +134,7 @@ impl ClusterCondition {
         !self.leaders.is_empty() && self.faults.is_empty() && !self.unknown
     }
 
-    /// Applies an event. Returns whether the event starts or ends a disturbance.
+    /// Updates the leaders and active faults from an event. Returns whether the event affects the cluster's stability.
     fn observe(&mut self, what: &What) -> bool {
         match what {
             What::Role { member, leader, .. } => {
@@ -204,8 +214,8 @@ impl ClusterCondition {
     }
 }
 
-/// Returns the duration of a delay at a delay window, if the event reports one (`sim/src/run/delay_windows.rs`). Such
-/// a delay has no end event.
+/// Returns the length of the delay in microseconds, if the event reports that the simulator delayed a member at a named
+/// point in its code (see `sim/src/run/delay_windows.rs`). Such a delay has no end event.
 fn held_us(what: &What) -> Option<u64> {
     let What::Fault { what } = what else {
         return None;
@@ -215,7 +225,8 @@ fn held_us(what: &What) -> Option<u64> {
     Some(ms.saturating_mul(1_000))
 }
 
-/// Returns the target of a fault without its intensity.
+/// Returns the part of a fault description that names the affected members or network link, without the trailing delay
+/// range.
 fn target(description: &str) -> String {
     description
         .split(", bursts")
@@ -228,8 +239,8 @@ fn target(description: &str) -> String {
 mod tests {
     use super::*;
 
-    /// Asserts whether the cluster is disturbed just after each event. Events are a second apart, and member 1 leads
-    /// from the start.
+    /// Asserts that, just after `events[i]`, the cluster is unstable exactly if `expected[i]` is true. The events are
+    /// one second apart, and member 1 is the leader from the start.
     fn check(events: &[What], expected: &[bool]) {
         let leads = What::Role {
             member: 1,

@@ -1,19 +1,20 @@
-//! Collects the findings of all checks. The verdict reports the earliest one in history order, so that it names the
-//! cause and not a consequence.
+//! Collects the problems that the checks find. The verdict reports the one that occurs first in the history, so that it
+//! names the cause and not a consequence.
 
 use crate::verdict::{Verdict, VerdictKind};
 
 /// A violation of a property, found by one of the checks.
 #[derive(Clone, Debug)]
 pub(crate) struct PropertyViolation {
-    /// Number of the event that reveals the violation.
+    /// Index of the history event that reveals the violation.
     pub(crate) event: usize,
     pub(crate) property: &'static str,
     pub(crate) sentence: String,
     pub(crate) calls: Vec<u64>,
 }
 
-/// The earliest violation and the earliest reason for an `Undecided` verdict found so far.
+/// Problems that the checks have found so far. Keeps only the earliest violation and the earliest reason for an
+/// `Undecided` verdict.
 #[derive(Debug, Default)]
 pub(crate) struct Findings {
     first_violation: Option<(usize, Verdict)>,
@@ -32,7 +33,7 @@ impl Findings {
         self.violation(event, property, &sentence, calls);
     }
 
-    /// Records a violation of `property`. `event` is the number of the event that reveals it.
+    /// Records a violation of `property`. `event` is the index of the history event that reveals it.
     pub(crate) fn violation(
         &mut self,
         event: usize,
@@ -50,7 +51,8 @@ impl Findings {
         keep_first(&mut self.first_undecided, event, undecided(sentence, calls));
     }
 
-    /// Returns the verdict. A violation takes precedence over an undecided finding.
+    /// Returns the final verdict. If both a violation and a reason for `Undecided` were recorded, the violation is
+    /// reported.
     pub(crate) fn verdict(self) -> Verdict {
         self.first_violation
             .or(self.first_undecided)

@@ -16,7 +16,8 @@ const ROUNDING_US: i64 = 1_000;
 /// One second, which is the resolution of a JWT's expiry time.
 const SECOND_US: i64 = 1_000_000;
 
-/// Whether the call's JWT was expired on its member's clock at any time during the call.
+/// Whether the call's JWT was expired at some time during the call, according to the clock of the member that handled
+/// the call.
 pub(super) fn may_be_expired(evidence: &RunEvidence<'_>, call: &ClientCall<'_>) -> bool {
     let signed = call.token.and_then(|login| evidence.run.signed.get(&login));
     let until_us = call.returned.map_or(u64::MAX, |(end, _)| end.at_us);
@@ -76,7 +77,7 @@ fn check_use(
     ))
 }
 
-/// Returns a violation if a login issued a JWT that expires earlier or later than the configured TTL allows.
+/// Returns a violation if a login issued a JWT whose expiry time does not match the configured TTL.
 fn check_issued_ttl(evidence: &RunEvidence<'_>, signed: &Signed) -> Option<PropertyViolation> {
     let login = evidence.run.call(signed.call);
     let (end, _) = login.returned?;

@@ -12,13 +12,14 @@ use super::token_lifetimes::{ROUNDING_US, drift_bounds};
 use crate::record::{Op, Outcome, TokenRules};
 use std::collections::BTreeMap;
 
-/// TTL in seconds above which a lease's remaining time may be checkpointed in the log, rounded to whole seconds.
+/// TTL in seconds above which the server may checkpoint a lease's remaining time in the raft log. A checkpoint rounds
+/// the time to whole seconds, so such leases get a larger tolerance.
 const CHECKPOINT_MIN_TTL_SECS: i64 = 300;
 
 const SECOND_US: u64 = 1_000_000;
 
-/// Time before a lease's expiry by which a renewal must be sent to count as in time. etcd's clients renew a 5 s lease
-/// earlier than that.
+/// A renewal that is sent at least this many microseconds before a lease expires must keep the lease alive. etcd's
+/// clients renew a lease with a TTL of 5 s earlier than this.
 const RENEWAL_LEAD_US: u64 = 3_000_000;
 
 /// Checks the timing of lease expiries in the replayed part of the log.
@@ -58,11 +59,13 @@ pub(super) fn check(pass: &ReplayPass<'_>, findings: &mut Findings) {
 struct TrackedLease<'r, 'h> {
     /// The LeaseGrant call that created the lease.
     granted: &'r ClientCall<'h>,
-    /// Lower bound of the TTL, in seconds.
+    /// TTL in seconds: the granted TTL if a response confirmed it, or else the requested TTL, which is a lower bound.
     ttl: i64,
-    /// Whether a response confirmed the TTL. A member may grant more than was requested.
+    /// Whether the LeaseGrant response was received and stated the TTL. A member may grant a longer TTL than was
+    /// requested.
     is_ttl_confirmed: bool,
-    /// Log index of the last renewal or of the grant. `renewed` is the time at which that entry was first applied.
+    /// Log index of the lease's last renewal, or of its grant if it was never renewed. The field `renewed` holds the
+    /// time at which that log entry was first applied.
     renewed_index: u64,
     renewed: EventPosition,
 }
@@ -126,8 +129,8 @@ impl<'r, 'h> LeaseTracker<'r, 'h> {
         }
     }
 
-    /// Applies a `lease-expire` entry and checks its timing. The entry has no effect if the lease was renewed after it
-    /// was proposed.
+    /// Applies a `lease-expire` log entry and checks that it came neither too early nor too late. The entry has no
+    /// effect if the lease was renewed after the entry was proposed.
     fn apply_expiry(&mut self, entry: &AgreedEntry<'_>, evidence: &RunEvidence<'_>) {
         let Some(note) = entry.applied.lease.as_deref() else {
             return;
@@ -156,7 +159,8 @@ impl<'r, 'h> LeaseTracker<'r, 'h> {
         }
     }
 
-    /// Reports a lease that expired while a renewal that was sent in time was still pending.
+    /// Reports a violation if the lease expired even though a client had sent a renewal early enough and was still
+    /// waiting for the response.
     fn check_pending_renewals(
         &mut self,
         id: i64,

@@ -1,5 +1,5 @@
-//! Checks a member's reports about itself: its applied index, its health and its learner status (P4). None of them may
-//! come from a state below the member's floor, the lowest index that it may serve (`evidence/bounds.rs`).
+//! Checks a member's responses about itself: its applied index, its health and whether it is a learner (P4). None of
+//! them may come from a state that is older than the member is allowed to serve (see `evidence/bounds.rs`).
 
 use super::evidence::{ClientCall, RunEvidence, describe};
 use super::findings::Findings;

@@ -1,19 +1,23 @@
-//! Log-based checker: verifies that each decision which the members recorded is correct at its position in the log.
+//! Log-based checker: replays the raft log through the reference model, and verifies that the members correctly
+//! accepted or rejected each request.
 //!
-//! Each stage depends only on earlier ones:
+//! The check has five steps, each of which depends only on earlier ones:
 //!
-//! 1. [`evidence`] indexes the history and checks that it is consistent.
-//! 2. [`replay`] runs the model over the agreed log, checks every entry and returns the resulting [`pass`].
-//! 3. At each replayed state, [`view_reads`], [`rejections`] and [`watches`] check responses that have no log entry, [`queues`]
-//!    checks lock holders, and [`observers`] checks election observers.
-//! 4. [`member_status`] checks the members' reports about themselves.
+//! 1. [`evidence`] indexes the history, merges the members' records into one log and checks that they are consistent.
+//! 2. [`replay`] applies that log to the model and checks every log entry. The module [`pass`] holds the state of the
+//!    replay.
+//! 3. After each replayed entry, [`view_reads`], [`rejections`] and [`watches`] check responses that have no log entry,
+//!    [`queues`] checks lock holders, and [`observers`] checks election observers.
+//! 4. [`member_status`] checks the members' status and health responses.
 //! 5. The last checks need the complete replay. [`token_lifetimes`] checks the expiry of simple tokens in virtual time,
-//!    [`jwt_expiry`] that of JWTs on the members' clocks, and [`lease_expiry`] that of leases. [`staleness`] measures how
-//!    long revocations took. [`retention`] checks automatic compaction. [`serializable_reads`] looks for another index that explains
-//!    a mismatched serializable read.
+//!    [`jwt_expiry`] the expiry of JWTs on the members' clocks, and [`lease_expiry`] the expiry of leases.
+//!    [`staleness`] measures how long revocations took to reach all members. [`retention`] checks automatic compaction.
+//!    If a serializable read does not match the state at its reported log index, [`serializable_reads`] looks for
+//!    another index that it matches.
 //!
-//! [`attribution`] determines the violated property. All checks report to [`findings`], which keeps the earliest finding in
-//! history order. [`state_summary`] adds the state around a violation to the verdict.
+//! [`attribution`] determines which property a wrong decision violates. All checks report to [`findings`], which keeps
+//! the problem that occurs first in the history. [`state_summary`] adds the expected state before and after a violation
+//! to the verdict.
 
 mod attribution;
 mod disturbances;
@@ -72,7 +76,8 @@ impl<'h> ParsedHistory<'h> {
         }
     }
 
-    /// Checks the history against the members' records. Returns the verdict and the staleness of revocations.
+    /// Checks the clients' calls against the members' records. Returns the verdict, and measurements of how long
+    /// revoked access remained usable.
     pub(crate) fn check(&self) -> (Verdict, Staleness) {
         let mut findings = Findings::default();
         let evidence = RunEvidence::gather(self.history, &self.run, &mut findings);

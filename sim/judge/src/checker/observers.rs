@@ -10,9 +10,9 @@ use crate::words;
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
-/// Checks the responses of Observe calls during the replay.
+/// Checks the responses of election Observe calls while the log is replayed.
 pub(super) struct ObserverChecker {
-    /// Observe calls by the index at which they were admitted.
+    /// Call numbers of the Observe calls, grouped by the log index at which the member accepted each one.
     opening: BTreeMap<u64, Vec<u64>>,
     open: Vec<ElectionObserver>,
 }
@@ -20,9 +20,11 @@ pub(super) struct ObserverChecker {
 struct ElectionObserver {
     call: u64,
     watcher: WatcherIdentity,
-    /// Expected leaders since the start of the call, one for each change.
+    /// Election leaders that the observer should receive, in order: one element for each change of leader or value
+    /// since the call began.
     leaders: Vec<Pair>,
-    /// Length of `leaders` at the last index at which the observer had the permission.
+    /// Number of elements of `leaders` that the observer may receive. Later elements were written after its user lost
+    /// read permission.
     permitted: usize,
 }
 
@@ -40,7 +42,8 @@ impl ObserverChecker {
         }
     }
 
-    /// Records each observer's expected leader at `indices`. The model holds the state at the last of these indices.
+    /// Records the election leader that each observer should see at the log indices `indices`. The model must hold the
+    /// state at the last of these indices.
     pub(super) fn visit_state(&mut self, pass: &ReplayPass<'_>, indices: RangeInclusive<u64>) {
         let index = *indices.start();
         for number in self.opening.range(indices).flat_map(|(_, calls)| calls) {

@@ -1,5 +1,5 @@
-//! State of a replay of the agreed log: the model, and the facts collected along the way. Only
-//! [`replay`](super::replay) modifies it; the other checks read it.
+//! State of a replay of the raft log through the reference model: the model itself, and the facts collected so far.
+//! Only [`replay`](super::replay) modifies this state; the other checks read it.
 
 use super::evidence::{ClientCall, RunEvidence};
 use crate::model::{Accounts, ReferenceModel};
@@ -13,15 +13,15 @@ pub(crate) struct AuthChange {
     pub(crate) call: u64,
 }
 
-/// A call that was accepted because of its token.
+/// One successful use of a token: a call that needed its token and was accepted.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct TokenUse {
     pub(crate) call: u64,
-    /// Log index at which the call was decided.
+    /// Log index of the state in which the call was authorised.
     pub(crate) index: u64,
 }
 
-/// State of one replay of the agreed log through the model.
+/// State of one replay of the raft log through the reference model.
 #[derive(Debug)]
 pub(crate) struct ReplayPass<'e> {
     pub(crate) evidence: &'e RunEvidence<'e>,
@@ -29,17 +29,17 @@ pub(crate) struct ReplayPass<'e> {
     pub(crate) model: ReferenceModel,
     /// Auth changes replayed so far, in log order.
     pub(crate) changes: Vec<AuthChange>,
-    /// Last index after which auth was disabled.
+    /// Highest replayed log index at which auth was in the disabled state.
     pub(crate) last_auth_disabled: u64,
-    /// Replayed entries that were accepted because of their call's token.
+    /// Replayed calls that needed a token and were accepted.
     pub(crate) uses: Vec<TokenUse>,
-    /// First index that was not replayed, because the agreed log ends or because the model and the cluster diverge
-    /// there. Set when the replay ends.
+    /// First log index that was not replayed, either because the known log ends there or because the model and the
+    /// cluster disagree about that entry. Set when the replay ends.
     pub(crate) stop_index: u64,
 }
 
 impl<'e> ReplayPass<'e> {
-    /// Creates the state before the first entry.
+    /// Creates the replay state before the first log entry.
     pub(crate) fn new(evidence: &'e RunEvidence<'e>) -> ReplayPass<'e> {
         let mut model = ReferenceModel::with_rules(evidence.token_rules());
         // Register JWTs from logins too, because a member accepts a JWT before it has applied the login.
@@ -59,7 +59,8 @@ impl<'e> ReplayPass<'e> {
         }
     }
 
-    /// Whether an accepted call needed its token in the current state.
+    /// Whether the call presented a token that it needed: auth is enabled in the current model state, and the operation
+    /// requires authentication.
     pub(crate) fn needs_token(&self, call: &ClientCall<'_>) -> bool {
         // AuthStatus needs no token, and the AuthEnable entry is decided while auth is still disabled.
         !matches!(call.op, Op::AuthStatus {} | Op::AuthEnable {})
@@ -89,8 +90,8 @@ impl<'e> ReplayPass<'e> {
         last_change
     }
 
-    /// Returns the first auth change in `(after, until]` that started a new epoch for `user` and so invalidated the
-    /// user's earlier credentials.
+    /// Returns the first auth change, at a log index in `(after, until]`, that invalidated all earlier tokens of
+    /// `user`: the user's creation, deletion or password change, or AuthDisable.
     pub(crate) fn first_epoch_change(
         &self,
         user: &str,
@@ -106,7 +107,8 @@ impl<'e> ReplayPass<'e> {
     }
 }
 
-/// Returns the initial members: those that started or were removed, and that no call added.
+/// Returns the cluster's initial members: every member that appears as started or removed in the history, except those
+/// added by a MemberAdd call.
 fn initial_members(evidence: &RunEvidence<'_>) -> BTreeSet<u64> {
     let started = evidence
         .history
@@ -127,7 +129,8 @@ fn initial_members(evidence: &RunEvidence<'_>) -> BTreeSet<u64> {
     &members - &added
 }
 
-/// Whether an accepted auth change starts a new epoch for `user`.
+/// Whether an accepted auth change starts a new credential epoch for `user`, which invalidates all of the user's
+/// earlier tokens.
 fn starts_new_epoch(change: &Op, user: &str) -> bool {
     match change {
         Op::AuthDisable {} => true,

@@ -1,7 +1,7 @@
-//! Checks rejected calls whose log position is unknown or cannot be trusted.
+//! Checks rejected calls for which the log index of the rejection is unknown or cannot be trusted.
 //!
-//! Some state in the call's index window must justify the error. A restart, a lagging member or a snapshot is no
-//! justification.
+//! The error must be correct in at least one state that the call may have seen, that is, at some log index within the
+//! call's real-time bounds. A restart, a lagging member or a snapshot installation does not excuse a wrong error.
 
 use super::evidence::{ClientCall, RunEvidence, describe};
 use super::findings::Findings;
@@ -14,17 +14,19 @@ use crate::record::{Op, Outcome};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
-/// Checks that each rejection without a trusted log position is justified by some state in the call's index window.
+/// Checks rejected calls that have no trusted log index. Each error must be correct in at least one state that the call
+/// may have seen.
 #[derive(Default)]
 pub(super) struct RejectionChecker {
     refusals: BTreeMap<u64, Refusal>,
-    /// Calls by the first index of their window.
+    /// Call numbers, grouped by the lowest log index whose state the call may have seen.
     opening: BTreeMap<u64, Vec<u64>>,
-    /// Calls by the last index of their window.
+    /// Call numbers, grouped by the highest log index whose state the call may have seen.
     closing: BTreeMap<u64, Vec<u64>>,
-    /// Rejected calls whose window is open and that no state has justified yet.
+    /// Rejected calls that may have seen the current replay state, and whose error was not correct in any state so far.
     unjustified: BTreeMap<u64, Refusal>,
-    /// Auth generation and number of invalidated tokens when the pending rejections were last checked.
+    /// Number of auth changes and number of invalidated tokens in the model when the calls in `unjustified` were last
+    /// checked. Most errors need another check only after one of the two has changed.
     last_checked: (u64, u64),
 }
 
@@ -85,7 +87,9 @@ impl RejectionChecker {
         checker
     }
 
-    /// Opens, checks and closes the windows at `indices`. The model holds the state at the last of these indices.
+    /// Checks the error of each rejected call that may have seen the state at the log indices `indices`. Reports a
+    /// violation if that is the call's last possible state and no state made its error correct. The model must hold the
+    /// state at the last of these indices.
     pub(super) fn visit_state(
         &mut self,
         pass: &ReplayPass<'_>,
@@ -126,7 +130,7 @@ impl RejectionChecker {
     }
 }
 
-/// Whether the current model state justifies `refusal`.
+/// Whether `refusal` is a correct error for `call` in the current model state.
 fn is_justified(pass: &ReplayPass<'_>, call: &ClientCall<'_>, refusal: Refusal) -> bool {
     let model = &pass.model;
     if let Op::Login { user, password } = call.op {
@@ -169,7 +173,8 @@ fn is_user_deleted(pass: &ReplayPass<'_>, call: &ClientCall<'_>) -> bool {
     !user.is_empty() && pass.model.accounts().user(user).is_none()
 }
 
-/// Explains why a token should have been accepted. Usually the member was lagging and did not wait for the login entry.
+/// Explains why the token of the login call `login` should have been accepted. The usual cause is a lagging member that
+/// did not wait until it had applied the login's log entry.
 fn describe_valid_token(pass: &ReplayPass<'_>, call: &ClientCall<'_>, login: u64) -> String {
     let valid = format!("the token of login {login} was valid throughout the call");
     let Some((token, (end, _))) = pass.model.token(login).zip(call.returned) else {

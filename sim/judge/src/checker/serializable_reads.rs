@@ -1,8 +1,9 @@
-//! Rechecks serializable reads that do not match the index which their member reported (P4).
+//! Rechecks serializable reads whose response does not match the state at the log index that their member reported
+//! (P4).
 //!
-//! The response must match one index that the member had applied, and that index must not be below any that the member
-//! had served before. The reported index is only a hint. If another permitted index matches, the hint was wrong and the
-//! verdict is `Undecided`. If none matches, the read is a violation.
+//! The response must match the state at one index that the member had applied, and that index must not be below any
+//! that the member had served before. The reported index is not trusted. If the response matches another permitted
+//! index, the report was wrong and the verdict is `Undecided`. If it matches none, the read is a violation.
 
 use super::attribution::responses::matches_expected;
 use super::evidence::{RunEvidence, describe};
@@ -13,13 +14,15 @@ use std::collections::BTreeMap;
 /// Inclusive range of log indices that a serializable read may have been served from.
 #[derive(Clone, Copy, Debug, Default)]
 struct CandidateIndices {
-    /// Highest index that the member had served before the call was sent, or had on disk when it started.
+    /// Lowest possible log index: the highest index that the member had served before the call was sent, or its applied
+    /// index on disk when it started, whichever is higher.
     low: u64,
     /// Highest index that the member had applied when the call returned.
     high: u64,
 }
 
-/// Searches for another index that explains each mismatched serializable read, and reports the result.
+/// Rechecks the serializable reads whose response did not match the state at the log index that their member reported.
+/// Reports `Undecided` if another permitted index matches, and a violation if none does.
 pub(super) fn recheck(
     evidence: &RunEvidence<'_>,
     mismatches: BTreeMap<u64, PropertyViolation>,
@@ -54,7 +57,7 @@ pub(super) fn recheck(
     }
 }
 
-/// Returns the candidate indices of each mismatched read.
+/// Returns, for each read in `mismatches`, the range of log indices that it may have been served from.
 fn ranges(
     evidence: &RunEvidence<'_>,
     mismatches: &BTreeMap<u64, PropertyViolation>,
@@ -69,7 +72,8 @@ fn ranges(
     mismatches.keys().map(range).collect()
 }
 
-/// Replays the log again. Returns the first matching index for each call, and the first index that was not replayed.
+/// Replays the log a second time. Returns, for each read, the first log index in its range whose state matches its
+/// response. Also returns the first index that was not replayed.
 fn find_matching_indices(
     evidence: &RunEvidence<'_>,
     ranges: &BTreeMap<u64, CandidateIndices>,

@@ -1,36 +1,38 @@
-//! Measures how long serializable reads were still allowed after a revocation had been acknowledged.
+//! Measures for how long serializable reads still succeeded after their permission or token had been revoked.
 //!
-//! Any lagging member can cause this, so it is a metric and not a violation. Once the faults are healed, however, every
-//! member must catch up in time.
+//! Any lagging member can allow such reads, so they are measured and are not a violation. Once the faults are healed,
+//! however, every member must catch up within a time limit.
 
 use super::evidence::{RunEvidence, describe, log_position};
 use super::findings::{Findings, PropertyViolation};
 use super::view_reads::ReadAfterRevocation;
 use crate::record::{Event, What};
 
-/// Maximum time for which a member may serve a state from before a revocation, counted from the healing of the faults
-/// or from the revocation's response, whichever is later.
+/// Maximum time for which a member may keep serving a state from before a revocation, in microseconds. It counts from
+/// when the faults were healed or when the revocation was acknowledged, whichever is later.
 ///
-/// Recovery was measured to take at most 3 s, mostly to detect dead connections (`sim/src/run/liveness.rs`). An
+/// Recovery was measured to take at most 3 s, mostly to detect dead connections (see `sim/src/run/liveness.rs`). An
 /// election and a few heartbeats add to that.
 const AFTER_HEALING_MAX_US: u64 = 10_000_000;
 
-/// Delay with which revocations reached all members, as observed through serializable reads.
+/// Measurements of how long revoked access remained usable through serializable reads on lagging members.
 ///
 /// A revocation is any change that removes a permission or invalidates a token, including a password change, a deletion
-/// and an expiry.
+/// and a token expiry.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Staleness {
-    /// Longest time between a revocation's response and a later call that was still allowed, in milliseconds.
+    /// Longest time from the acknowledgement of a revocation to the sending of a read that still succeeded with the
+    /// revoked access, in milliseconds.
     pub max_ms: u64,
-    /// Largest number of entries that any member had applied beyond a revocation when a call that was still allowed was
-    /// sent.
+    /// Largest lag in log entries. For each read that succeeded with revoked access, the lag is the number of entries
+    /// that the most advanced member had applied after the revocation when the read was sent.
     pub max_entries: u64,
-    /// Number of calls that were still allowed after a revocation.
+    /// Number of reads that succeeded although their access had already been revoked.
     pub calls: u64,
 }
 
-/// Measures the staleness of revocations, and reports stale reads that occur too long after the faults were healed.
+/// Measures how long revoked access remained usable. Reports a violation for a read that still used it too long after
+/// the faults were healed.
 pub(super) fn measure(
     evidence: &RunEvidence<'_>,
     stale: &[ReadAfterRevocation],

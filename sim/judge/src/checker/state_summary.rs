@@ -1,4 +1,4 @@
-//! Summarises a model state in one line, restricted to the users, roles and keys of given calls.
+//! Formats a model state as one line that shows only the users, roles and keys which certain calls refer to.
 
 use super::evidence::RunEvidence;
 use super::findings::Findings;
@@ -17,7 +17,7 @@ const MAX_SHOWN: usize = 4;
 struct SummaryScope<'h> {
     users: BTreeSet<&'h str>,
     roles: BTreeSet<&'h str>,
-    /// Pairs of key and range end.
+    /// Key ranges to show, as `(key, range_end)`.
     keys: BTreeSet<(&'h str, &'h str)>,
 }
 
@@ -94,7 +94,8 @@ impl<'h> SummaryScope<'h> {
         }
     }
 
-    /// Formats the state within this scope: `auth on at auth revision 9; alice: password alice-2, roles writer; …`.
+    /// Formats the model's state of the selected users, roles and keys, such as `auth on at auth revision 9; alice:
+    /// password alice-2, roles writer; …`.
     fn line(&self, model: &ReferenceModel) -> String {
         let accounts = model.accounts();
         let flag = if accounts.is_enabled() { "on" } else { "off" };
@@ -155,10 +156,11 @@ impl<'h> SummaryScope<'h> {
     }
 }
 
-/// Returns one line each for the model's state before and after the index at which the first of `calls` was decided, or
-/// a single line if that call has no log entry.
+/// Describes the model's state around the first call in `calls`: one line for the state before its log entry and one
+/// for the state after it. Returns a single line if that call has no log entry.
 ///
-/// The lines show the expected state, not that of any member. The result is empty if there is no call or no such index.
+/// The lines show the expected state, not the actual state of any member. The result is empty if `calls` is empty or
+/// the call's log index is unknown.
 pub(super) fn around(evidence: &RunEvidence<'_>, calls: &[u64]) -> Vec<String> {
     let RunEvidence { run, log, .. } = evidence;
     let Some(first) = calls.first().map(|number| run.call(*number)) else {

@@ -1,4 +1,4 @@
-//! Counts calls by outcome, so that tests can verify that generated histories exercise something.
+//! Counts calls by outcome, so that tests can verify that generated histories contain a useful mix of outcomes.
 
 use crate::model::Refusal;
 use crate::record::{History, Op, Outcome, What};

@@ -1,7 +1,8 @@
 //! Checks the lifetimes of simple tokens in virtual time.
 //!
-//! A token must not expire too early (P7), its use must lead to a timely refresh entry in the log (P7), and an unused
-//! token must expire (P17). All limits allow for clock drift. Deadlines do not apply while the cluster is disturbed.
+//! A token must not expire too early (P7), each use of it must be followed in time by a `token-refresh` log entry (P7),
+//! and an unused token must expire (P17). All limits allow for clock drift. The deadlines do not apply while the
+//! cluster is unstable, for example during a fault.
 
 use super::disturbances::{Disturbances, SLACK_US};
 use super::evidence::{AgreedEntry, ClientCall, EventPosition, RunEvidence, describe};
@@ -11,7 +12,8 @@ use crate::model::IssuedToken;
 use crate::record::{TokenNote, TokenRules};
 use std::collections::BTreeMap;
 
-/// Rounding tolerance. Clocks count in milliseconds, so a deadline may be rounded down by one.
+/// Tolerance for rounding, in microseconds. The members' clocks count milliseconds, so a deadline may be up to one
+/// millisecond early.
 pub(super) const ROUNDING_US: u64 = 1000;
 
 const MILLION: u64 = 1_000_000;
@@ -19,11 +21,13 @@ const MILLION: u64 = 1_000_000;
 /// Time limits derived from the token TTL and the clock drift, in microseconds of virtual time.
 #[derive(Clone, Copy, Debug)]
 struct TokenTimeLimits {
-    /// Minimum idle time before a token expires: 1¼ TTLs on the fastest clock.
+    /// Minimum time for which a token must be unused before it may expire: 1¼ TTLs, measured on the fastest possible
+    /// clock.
     min_idle_us: u64,
-    /// Maximum time between a use and its refresh entry: a quarter of the TTL on the slowest clock.
+    /// Maximum time between the use of a token and the log entry that refreshes it: a quarter of the TTL, measured on
+    /// the slowest possible clock.
     max_refresh_delay_us: u64,
-    /// Maximum idle time before a token expires: 1½ TTLs on the slowest clock.
+    /// Time after which an unused token must have expired: 1½ TTLs, measured on the slowest possible clock.
     max_idle_us: u64,
 }
 
@@ -39,7 +43,8 @@ impl TokenTimeLimits {
     }
 }
 
-/// Returns the shortest and longest virtual time in which a drifting clock advances by `own_us`, in microseconds.
+/// Returns the minimum and maximum virtual time that can pass while a member's drifting clock advances by `own_us`. All
+/// values are in microseconds.
 pub(super) fn drift_bounds(own_us: u128, rules: TokenRules) -> (u64, u64) {
     let drift = rules.drift_ppm.min(MILLION - 1);
     let by = |clock: u64| {
@@ -49,7 +54,7 @@ pub(super) fn drift_bounds(own_us: u128, rules: TokenRules) -> (u64, u64) {
     (by(MILLION + drift), by(MILLION - drift).saturating_add(1))
 }
 
-/// Returns a violation if the `token-expire` entry expired the token of `login` too early.
+/// Returns a violation if the `token-expire` log entry came too early for the token issued by the login call `login`.
 pub(super) fn expired_early(
     pass: &ReplayPass<'_>,
     entry: &AgreedEntry<'_>,
@@ -104,15 +109,16 @@ pub(super) fn check<'u>(
 struct TokenTimeline {
     disturbances: Disturbances,
     limits: TokenTimeLimits,
-    /// Times at which the login entry and each refresh were first applied, by login, in order and in microseconds.
+    /// For each login call, the times at which its own log entry and each refresh of its token were first applied, in
+    /// ascending order and in microseconds.
     refreshes: BTreeMap<u64, Vec<u64>>,
-    /// Send and return times of the calls that presented the token, by login and in send order. A call that never
-    /// returns ends at `u64::MAX`.
+    /// For each login call, the send and return times of the calls that presented its token, sorted by send time. The
+    /// return time is `u64::MAX` if the call never returned.
     presented: BTreeMap<u64, Vec<(u64, u64)>>,
 }
 
 impl TokenTimeline {
-    /// Returns a violation if the log has no timely refresh for the call's use of its token.
+    /// Returns a violation if the call used a simple token and no log entry refreshed that token in time.
     fn check_refreshed(
         &self,
         pass: &ReplayPass<'_>,
@@ -203,7 +209,7 @@ fn violation_at(
     }
 }
 
-/// Returns the times at which each login's entry and the refreshes of its token were first applied.
+/// Returns, for each login call, the times at which its own log entry and each refresh of its token were first applied.
 fn refresh_times(pass: &ReplayPass<'_>) -> BTreeMap<u64, Vec<u64>> {
     let mut reports: BTreeMap<u64, Vec<u64>> = BTreeMap::new();
     let mut logins = BTreeMap::new();

@@ -1,7 +1,8 @@
-//! Checks calls that were served from a member's view, without a log entry.
+//! Checks calls that have no log entry because a member answered them from a read view (a snapshot of its state at one
+//! applied index).
 //!
-//! Each call is checked when the replay reaches the view's index, so one replay is enough. Results that need the
-//! complete replay are collected for later checks.
+//! Each call is checked when the replay reaches that index, so one replay is enough. Results that need the complete
+//! replay are collected for later checks.
 
 use super::attribution::{self, DecisionComparison, disclosure, responses};
 use super::evidence::{ClientCall, RunEvidence, describe};
@@ -20,27 +21,31 @@ pub(super) struct ReadAfterRevocation {
     pub(super) revoked_at: u64,
 }
 
-/// Checks the calls that were served from a view during the replay, and collects results for later checks.
+/// Checks the calls that a member answered from a snapshot of its state (a read view) and that have no log entry. It
+/// runs during the replay, and collects results for later checks.
 #[derive(Debug, Default)]
 pub(super) struct ViewReadChecker {
-    /// `(index, call)` for each call that was served from a view, sorted by index.
+    /// `(log index, call number)` for each call that was answered from the state at that index without a log entry,
+    /// sorted by index.
     served: Vec<(u64, u64)>,
-    /// Linearizable calls that were served from an outdated view, by the lowest index that they should have seen.
+    /// Linearizable calls that were answered from a stale state, grouped by the lowest log index that they should have
+    /// seen.
     outdated: BTreeMap<u64, Vec<u64>>,
-    /// Serializable reads from a view below the index that had been acknowledged before they were sent, by that
-    /// acknowledged index.
+    /// Serializable reads that missed a log entry which had been acknowledged before they were sent. The key is the
+    /// highest index that had been acknowledged at that time.
     lagging: BTreeMap<u64, Vec<u64>>,
-    /// Serializable reads that do not match the index which their member reported. Each has the violation to report if
-    /// no other index explains it.
+    /// Serializable reads whose response does not match the state at the log index that their member reported. The
+    /// value is the violation to report if the response matches no other permitted index either.
     pub(super) mismatches: BTreeMap<u64, PropertyViolation>,
     /// Serializable reads that were allowed although their permission or token had been revoked before they were sent.
     pub(super) stale: Vec<ReadAfterRevocation>,
-    /// Calls that were accepted because of their token.
+    /// Checked calls that needed a token and were accepted.
     pub(super) uses: Vec<TokenUse>,
 }
 
 impl ViewReadChecker {
-    /// Collects the calls that were served from a view, and checks that no member went back to an older view.
+    /// Collects the calls that were answered without a log entry, and checks that no member served an older state than
+    /// it had served before.
     pub(super) fn of(evidence: &RunEvidence<'_>, findings: &mut Findings) -> ViewReadChecker {
         let mut checker = ViewReadChecker::default();
         let bounds = &evidence.bounds;
@@ -99,7 +104,8 @@ impl ViewReadChecker {
         }
     }
 
-    /// Checks the calls that were served from, or should have seen, the state at `indices`.
+    /// Checks the calls that were answered from the state at the log indices `indices`, and the stale reads that should
+    /// have seen that state.
     pub(super) fn visit_state(
         &mut self,
         pass: &ReplayPass<'_>,
@@ -133,7 +139,7 @@ impl ViewReadChecker {
         }
     }
 
-    /// Reports the outdated reads that the replay did not reach.
+    /// Reports the stale linearizable reads that remain unchecked because the replay stopped before their log index.
     pub(super) fn finish(&self, pass: &ReplayPass<'_>, findings: &mut Findings) {
         for call in self
             .outdated
@@ -147,7 +153,7 @@ impl ViewReadChecker {
         }
     }
 
-    /// Checks the response of a call that was served from the view at `index`.
+    /// Checks the response of a call that was answered from the state at log index `index`, without a log entry.
     fn check_response(
         &mut self,
         pass: &ReplayPass<'_>,
@@ -193,7 +199,8 @@ impl ViewReadChecker {
     }
 }
 
-/// Returns the revocation that an allowed serializable read missed, if the current model state would deny the read.
+/// For a serializable read that succeeded on a lagging member, returns the revocation that the member had not applied
+/// yet. Returns `None` if the current model state allows the read too.
 fn missed_revocation(pass: &ReplayPass<'_>, call: &ClientCall<'_>) -> Option<ReadAfterRevocation> {
     let low = pass.evidence.bounds.window(call.number).low;
     let since = match pass.model.decide(call.caller(), call.op) {

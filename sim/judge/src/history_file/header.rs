@@ -7,7 +7,7 @@ use serde::Deserialize;
 /// Maximum number of members in a history. It is far above the size of any real cluster.
 pub const MEMBERS_MAX: u64 = 1_000;
 
-/// Exclusive upper bound of clock drift, in parts per million. A clock that is this slow stands still.
+/// Exclusive upper bound of clock drift, in parts per million. A clock that ran slow by this much would stand still.
 const DRIFT_PPM_MAX: u64 = 1_000_000;
 
 /// An additional check of a header, supplied by the caller. To reject the header, it returns the offending field and
@@ -19,7 +19,8 @@ pub type HeaderCheck<'o> = &'o dyn Fn(&Header) -> Option<(&'static str, String)>
 /// # Errors
 /// Returns an error with the position of the first invalid value.
 pub(super) fn read(line: &str, check_header: HeaderCheck<'_>) -> Result<Header, LineError> {
-    /// Fields that the header has in every format version. A newer version may have more.
+    /// The fields that a history file's header has in every format version. They are read first, because a newer
+    /// version may have other fields too.
     #[derive(Deserialize)]
     struct VersionFields {
         format: String,
@@ -50,7 +51,7 @@ pub(super) fn read(line: &str, check_header: HeaderCheck<'_>) -> Result<Header, 
     }
 }
 
-/// Returns the first field with a value that no run can have, and the reason.
+/// Returns the name of the first header field that has an invalid value, and the reason why it is invalid.
 fn find_invalid_field(header: &Header) -> Option<(&'static str, String)> {
     // The name is printed to terminals.
     if header.scenario.chars().any(char::is_control) {

@@ -229,7 +229,7 @@ impl EventLine {
         })
     }
 
-    /// Returns the name of a field that is set but was not consumed by the event's kind.
+    /// Returns the name of a field that is present in the line but does not belong to this kind of event, if any.
     fn unused_field(&self) -> Option<&'static str> {
         let fields = [
             ("call", self.call.is_some()),

@@ -19,10 +19,10 @@ impl LineError {
     }
 }
 
-/// Returns the byte column, starting at 1, at which the value of `field` begins.
+/// Returns the byte column, starting at 1, at which the value of `field` begins in the JSON text `line`.
 ///
-/// Quotes inside a JSON string are escaped, so a match of the quoted name is either a whole string or, if a colon
-/// follows, a field name.
+/// A plain text search is enough. Quotes inside a JSON string are escaped, so the quoted name followed by a colon can
+/// only be a field name.
 pub(super) fn column_of(line: &str, field: &str) -> Option<usize> {
     let name = format!("\"{field}\"");
     line.match_indices(&name).find_map(|(at, name)| {

@@ -33,7 +33,8 @@ use std::path::{Path, PathBuf};
 /// Maximum length of a line, in bytes. It is ten times the largest request that a server accepts.
 pub const LINE_BYTES_MAX: usize = 16 << 20;
 
-/// Maximum number of events in a file. It allows about two million calls, which need about 2 GB of memory.
+/// Maximum number of events in a history file. This is enough for about two million calls, which take about 2 GB of
+/// memory when loaded.
 pub const EVENTS_MAX: usize = 10_000_000;
 
 /// Error from reading or writing a history file.
@@ -87,10 +88,10 @@ pub fn load_history(path: impl AsRef<Path>) -> Result<History, HistoryError> {
     load_history_unless(path, &|_| None)
 }
 
-/// Reads a history from a file, unless the check `check_header` rejects its header.
+/// Reads a history from a file, but fails if the caller's function `check_header` rejects the file's header.
 ///
 /// # Errors
-/// Returns the errors of [`load_history`]. A rejected header is reported as a defect at the offending field.
+/// Returns the errors of [`load_history`]. If the header is rejected, the error points at the offending field.
 pub fn load_history_unless(
     path: impl AsRef<Path>,
     check_header: HeaderCheck<'_>,

@@ -1,5 +1,6 @@
-//! Tests that damage a recorded history: truncation, swapped, duplicated and lost lines, and flipped bits. Damage to
-//! the order of events must give an error with a position, and no damage may make the reader or the checker panic.
+//! Tests that corrupt a recorded history file: they truncate it, swap, duplicate or drop lines, and flip bits. A
+//! corruption that changes the order of events must give an error with a position. No corruption may make the reader or
+//! the checker panic.
 
 use super::*;
 use crate::judgement::verdict_of;
@@ -14,7 +15,7 @@ fn recorded() -> Vec<u8> {
     bytes
 }
 
-/// Loads a history from `bytes`. On an error, asserts that it has a line and a column, and returns `None`.
+/// Loads a history from `bytes`. If loading fails, asserts that the error has a line and a column, and returns `None`.
 fn try_load(bytes: &[u8]) -> Option<History> {
     match load_history_from(Path::new("h"), bytes, &|_| None) {
         Ok(history) => Some(history),

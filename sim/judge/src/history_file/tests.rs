@@ -17,7 +17,8 @@ const RETURN: &str =
 const NO_HEADER: &str = ":1:1: not a Gatehouse history: the header is missing; histories of other systems must be EDN or a Jepsen log \
  (docs/histories.md)";
 
-/// Loads `bytes` from a file, and returns the error message without the file name.
+/// Writes `bytes` to a file and loads it as a history, which must fail. Returns the error message without the file
+/// name.
 fn error(bytes: &[u8]) -> String {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("h.jsonl");
@@ -408,7 +409,8 @@ fn malformed_line_is_reported_with_its_line_number() {
     assert!(text.contains("unknown variant `auth-explode`"), "{text}");
 }
 
-/// Returns the JSON line of an event at 7 µs.
+/// Returns the JSON line of an event with the timestamp 7 µs. `text` holds the value of the `event` field, followed by
+/// any further fields.
 fn event(text: &str) -> String {
     format!(r#"{{"at_us":7,"event":{text}}}"#)
 }

@@ -1,11 +1,12 @@
-//! Pairs each invocation with its completion. A process has at most one call in progress.
+//! Pairs each Jepsen `:invoke` event with the event that completes it. A Jepsen process (client) has at most one call
+//! in progress.
 
 use super::event::{EventType, JepsenEvent};
 use super::parse_error::ParseError;
 use crate::linearizability::{History, Model, Pending};
 use std::collections::BTreeMap;
 
-/// Result of a call, according to its completion event.
+/// Result of a call, according to the Jepsen `:ok` or `:fail` event that completed it.
 pub(super) enum Completion<A> {
     /// The call returned this response.
     Answer(A),
@@ -79,16 +80,18 @@ pub(super) fn build_history<M: Model>(
     Ok(history)
 }
 
-/// Maps byte offsets to line numbers, which help a reader more than event numbers do.
+/// Converts byte offsets in a file to line numbers. Verdicts show line numbers, because they are easier to look up than
+/// event numbers.
 struct LineCounter<'t> {
     text: &'t str,
-    /// Byte offset of the last lookup. `line` is its line number.
+    /// Byte offset that was looked up last. The field `line` holds the line number of that offset.
     at: usize,
     line: u64,
 }
 
 impl<'t> LineCounter<'t> {
-    /// Creates a counter, or returns `None` if two events start on the same line.
+    /// Creates a line counter for `text`. Returns `None` if two events start on the same line, because line numbers
+    /// would then not identify events.
     fn of(text: &'t str, events: &[JepsenEvent<'_>]) -> Option<LineCounter<'t>> {
         let share_a_line = |pair: &[JepsenEvent<'_>]| !text[pair[0].at..pair[1].at].contains('\n');
         let (at, line) = (0, 1);

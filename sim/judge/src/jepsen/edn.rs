@@ -6,7 +6,7 @@
 use super::parse_error::ParseError;
 use std::borrow::Cow;
 
-/// Maximum nesting depth of forms. Events need three or four levels.
+/// Maximum nesting depth of EDN values. Jepsen events need three or four levels.
 const DEPTH_MAX: usize = 100;
 
 /// An EDN value and the byte offset at which it starts.
@@ -71,7 +71,7 @@ fn normalise_number(word: &str) -> &str {
     if is_number(digits) { digits } else { word }
 }
 
-/// Parses EDN forms one after another.
+/// Parses EDN values one after another from a text.
 pub(super) struct EdnReader<'t> {
     text: &'t str,
     at: usize,
@@ -86,10 +86,11 @@ impl<'t> EdnReader<'t> {
         EdnReader { text, at, depth }
     }
 
-    /// Skips whitespace, comments and discarded forms, and returns the offset and value of the next byte.
+    /// Skips whitespace, comments and values discarded with `#_`. Returns the offset and value of the next byte without
+    /// consuming it.
     ///
     /// # Errors
-    /// Returns an error if `#_` is not followed by a valid form.
+    /// Returns an error if `#_` is not followed by a valid EDN value.
     pub(super) fn peek(&mut self) -> Result<Option<(usize, u8)>, ParseError> {
         loop {
             let rest = &self.text[self.at..];
@@ -111,10 +112,10 @@ impl<'t> EdnReader<'t> {
         self.at += 1;
     }
 
-    /// Parses the next form.
+    /// Parses the next EDN value (a "form" in Clojure's terms).
     ///
     /// # Errors
-    /// Returns an error if the form is missing, malformed or nested too deeply.
+    /// Returns an error if the value is missing, malformed or nested too deeply.
     pub(super) fn form(&mut self) -> Result<EdnForm<'t>, ParseError> {
         if self.depth == DEPTH_MAX {
             let what = format!("values are nested more than {DEPTH_MAX} levels deep");
@@ -154,7 +155,7 @@ impl<'t> EdnReader<'t> {
         Ok(EdnForm { at, kind })
     }
 
-    /// Parses the forms up to the closing bracket `close`. `open` is the length of the opening delimiter in bytes.
+    /// Parses EDN values up to the closing bracket `close`. `open` is the length of the opening delimiter in bytes.
     fn forms_until(&mut self, close: u8, open: usize) -> Result<Vec<EdnForm<'t>>, ParseError> {
         let begin = self.at;
         self.at += open;
@@ -233,7 +234,8 @@ impl<'t> EdnReader<'t> {
         Err(ParseError::unclosed(at))
     }
 
-    /// Consumes the characters up to the next whitespace or delimiter, and at least one.
+    /// Consumes and returns the characters up to the next whitespace or delimiter. It always consumes at least one
+    /// character.
     fn word(&mut self) -> &'t str {
         let rest = &self.text[self.at..];
         let ends = |ch: char| ch.is_whitespace() || ",;\"()[]{}".contains(ch);

@@ -11,12 +11,13 @@ pub(super) struct JepsenEvent<'t> {
     pub(super) at: usize,
     pub(super) process: Cow<'t, str>,
     pub(super) stage: EventType,
-    /// Name of the function (`:f`) without its colon, such as `read`.
+    /// Name of the operation (Jepsen's `:f` field) without its colon, such as `read`.
     pub(super) f: Cow<'t, str>,
     pub(super) f_at: usize,
     pub(super) key: Option<EdnForm<'t>>,
     pub(super) value: Option<EdnForm<'t>>,
-    /// Number of times the register had been changed, if the value included a version.
+    /// Version of the read/write register, that is, the number of times that it had been changed. `None` if the event's
+    /// value had no version.
     pub(super) version: Option<u64>,
     /// The event's `:index`, its position in the original history.
     pub(super) index: Option<u64>,
@@ -35,8 +36,8 @@ pub(super) enum EventType {
     Info,
 }
 
-/// Returns the text of a keyword (without its colon), symbol, number or string. `of` names the field in the error
-/// message.
+/// Returns the text of a keyword (without its colon), symbol, number or string. The parameter `of` is the field name to
+/// show in the error message for any other value.
 pub(super) fn name<'t>(form: EdnForm<'t>, of: &str) -> Result<Cow<'t, str>, ParseError> {
     match form.kind {
         EdnValue::Word(word) => Ok(Cow::Borrowed(word.strip_prefix(':').unwrap_or(word))),
@@ -78,7 +79,7 @@ impl<'t> JepsenEvent<'t> {
         self.value.as_ref().ok_or_else(missing)
     }
 
-    /// Parses an event from an EDN map. Returns `None` for an event of the nemesis.
+    /// Parses an event from an EDN map. Returns `None` for an event of Jepsen's nemesis (fault injector).
     pub(super) fn of(form: EdnForm<'t>) -> Result<Option<JepsenEvent<'t>>, ParseError> {
         let at = form.at;
         let EdnValue::Map(pairs) = form.kind else {

@@ -36,7 +36,8 @@ impl EventDecoder<KeyValue> for KeyValueDecoder {
     }
 }
 
-/// Converts a value to its text. `nil`, which some stores return for a missing key, becomes the empty text.
+/// Converts an EDN value to the text stored under a key. `nil`, which some stores return for a missing key, becomes the
+/// empty text.
 fn content(form: &EdnForm<'_>) -> Content {
     match &form.kind {
         _ if form.is_nil() => Content::default(),

@@ -7,7 +7,8 @@ use super::edn::{EdnForm, EdnValue};
 use super::event::{EventType, JepsenEvent};
 use crate::text::Text;
 
-/// Splits every event's value into a key and a value, if all values are such pairs.
+/// If every event's `:value` is a `[key value]` pair, splits each pair into the event's key and value. Otherwise
+/// changes nothing.
 pub(super) fn split_keys(events: &mut [JepsenEvent<'_>]) {
     if events.is_empty() || !events.iter().all(is_keyed) {
         return;
@@ -21,10 +22,10 @@ pub(super) fn split_keys(events: &mut [JepsenEvent<'_>]) {
     }
 }
 
-/// Returns whether the event's value can be a `[key value]` pair.
+/// Returns whether the event's value is consistent with the `[key value]` form.
 ///
-/// The value of a compare-and-set is already a pair, so with a key it is a nested pair. `:fail` and `:info` events
-/// often have no usable value.
+/// The value of a compare-and-set is already a pair, so with a key it becomes `[key [old new]]`. `:fail` and `:info`
+/// events often have no usable value, so they need not have a pair.
 fn is_keyed(event: &JepsenEvent<'_>) -> bool {
     let may_lack_value = matches!(event.stage, EventType::Fail | EventType::Info);
     match event.value.as_ref().and_then(pair) {
@@ -43,7 +44,8 @@ fn pair<'f, 't>(form: &'f EdnForm<'t>) -> Option<&'f [EdnForm<'t>; 2]> {
     }
 }
 
-/// Returns the event's key for the models, or the empty text if the history has only one object.
+/// Returns the key that the event accesses, as text. Returns the empty text if the history has no keys because it
+/// describes a single object.
 pub(super) fn key(event: &JepsenEvent<'_>) -> Text {
     match &event.key {
         Some(EdnForm {

@@ -8,7 +8,7 @@ use super::parse_error::ParseError;
 /// Name of the logger that writes the events.
 pub(super) const LOGGER: &str = "jepsen.util";
 
-/// Log levels, by which the lines of other loggers are recognised.
+/// Names of log levels. A line that contains one is recognised as output of another logger.
 const LEVELS: [&str; 5] = ["TRACE", "DEBUG", "INFO", "WARN", "ERROR"];
 
 /// Parses all events of a log.
@@ -30,7 +30,8 @@ pub(super) fn events(text: &str) -> Result<Vec<JepsenEvent<'_>>, ParseError> {
     Ok(events)
 }
 
-/// Parses the event in `text[begin..]`, and records `at` as its position. Returns `None` for an event of the nemesis.
+/// Parses the event in `text[begin..]`, and records `at` as its byte offset. Returns `None` for an event of Jepsen's
+/// nemesis (fault injector).
 fn event(text: &str, begin: usize, at: usize) -> Result<Option<JepsenEvent<'_>>, ParseError> {
     let mut reader = EdnReader::new(text, begin);
     let process = name(reader.form()?, "the process")?;

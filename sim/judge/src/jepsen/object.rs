@@ -3,7 +3,7 @@
 use super::event::{EventType, JepsenEvent};
 use super::parse_error::ParseError;
 
-/// Type of the object that the clients called.
+/// The kind of data object that a Jepsen history tests: a register or a key-value store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Object {
     /// A register with `:read` and `:write`.
@@ -18,7 +18,7 @@ impl Object {
     /// All object types.
     pub const ALL: [Object; 3] = [Object::Register, Object::CasRegister, Object::KeyValue];
 
-    /// Returns the object's name on the command line.
+    /// Returns the name by which the command line selects this object type, such as `cas-register`.
     pub fn name(self) -> &'static str {
         match self {
             Object::Register => "register",
@@ -27,7 +27,7 @@ impl Object {
         }
     }
 
-    /// Returns the functions (`:f`) that the object supports.
+    /// Returns the names of the operations (values of Jepsen's `:f`) that this object type supports.
     fn functions(self) -> &'static [&'static str] {
         match self {
             Object::Register => &["read", "write"],
@@ -36,7 +36,8 @@ impl Object {
         }
     }
 
-    /// Returns the first object type that supports the largest number of the events.
+    /// Infers the object type from the events: returns the type that supports the operations of the most events. On a
+    /// tie, the earlier type in `ALL` wins.
     pub(super) fn guess(events: &[JepsenEvent<'_>]) -> Object {
         let unknown = |object: &Object| {
             let functions = object.functions();
@@ -47,7 +48,7 @@ impl Object {
         best.unwrap_or(Object::Register)
     }
 
-    /// Checks that the object supports every invoked function.
+    /// Checks that this object type supports every operation that the events invoke.
     ///
     /// # Errors
     /// Returns an error for the first unsupported call.

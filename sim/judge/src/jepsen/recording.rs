@@ -22,7 +22,7 @@ const BYTES_MAX: u64 = 1 << 30;
 pub struct Recording {
     /// Format of the file.
     pub format: Format,
-    /// Type of the object against whose model the history is checked.
+    /// The kind of data object that the history tests. It selects the model against which the history is checked.
     pub object: Object,
     calls: TypedHistory,
 }

@@ -1,5 +1,5 @@
-//! Decodes values that start with a version, as in Jepsen's etcd test: the request has `[nil 3]` and the response `[7
-//! 3]`.
+//! Decodes register values that are `[version value]` pairs, as in Jepsen's etcd test. For example, a request has `[nil
+//! 3]` and its response has `[7 3]`.
 
 use super::calls::{Completion, EventDecoder};
 use super::edn::EdnValue;
@@ -8,7 +8,8 @@ use super::parse_error::ParseError;
 use super::register::RegisterDecoder;
 use crate::objects::{Register, RegisterCall, VersionedAnswer, VersionedRegister};
 
-/// Splits the version from every value, if all values have one. Returns whether they did.
+/// If every event's value is a `[version value]` pair, splits each pair into the event's version and value. Returns
+/// whether the values were split.
 pub(super) fn split_off(events: &mut [JepsenEvent<'_>]) -> bool {
     if events.is_empty() || !events.iter().all(may_have_version) {
         return false;

@@ -1,5 +1,5 @@
-//! Explains a linearizability violation: the call that cannot be placed, the states that the object can have had at
-//! that time, and a small set of calls that cannot be ordered.
+//! Explains a linearizability violation. The explanation names the call that fits nowhere in the order, the states that
+//! the object could have been in during that call, and a small set of calls that cannot be linearized.
 
 use super::budget::Budget;
 use super::history::{CallOutcome, History, RecordedCall};
@@ -12,8 +12,8 @@ use crate::verdict::Verdict;
 /// Maximum number of calls listed in an explanation, one per line.
 const LISTED_MAX: usize = 40;
 
-/// Builds the verdict for a partition that has no valid order. `blocked` is the index in `part` of the call that cannot
-/// be placed.
+/// Builds the verdict for a partition that cannot be linearized. `blocked` is the index in `part` of the call that fits
+/// nowhere in the order.
 pub(super) fn explain<M: Model>(
     model: &M,
     history: &History<M>,
@@ -56,8 +56,8 @@ pub(super) fn explain<M: Model>(
     }
 }
 
-/// Describes a call that cannot be placed, such as `client 2: read 3 (lines 3 to 6) has no place in the order: the
-/// state was 0 or 4 at that time`.
+/// Describes a call that fits nowhere in the linearization, such as `client 2: read 3 (lines 3 to 6) has no place in
+/// the order: the state was 0 or 4 at that time`.
 fn describe_blocked_call(call: &str, states_seen: &[String]) -> String {
     let states = match states_seen {
         [] => return format!("{call} has no place in the order"),

@@ -7,11 +7,11 @@ use crate::text::Text;
 /// [`answer`](History::answer) are called defines real time.
 pub struct History<M: Model> {
     pub(super) calls: Vec<RecordedCall<M>>,
-    /// Unit of event positions, such as `event` or `line`.
+    /// Word that messages use for the position of an event, such as `event` or `line`.
     pub(super) unit: &'static str,
     /// Number of events recorded so far.
     events: usize,
-    /// Position of the next event, in `unit`s.
+    /// Position that messages will show for the next event, such as its line number.
     position: u64,
 }
 
@@ -25,7 +25,7 @@ pub struct Pending(usize);
 pub(super) struct RecordedCall<M: Model> {
     pub(super) client: Text,
     pub(super) call: M::Call,
-    /// Index of the invocation event, from 0. `sent_place` is the position shown to the user.
+    /// Index of the call's invocation event, counted from 0. Messages show `sent_position` instead.
     pub(super) sent: usize,
     pub(super) sent_position: u64,
     pub(super) end: CallOutcome<M::Answer>,
@@ -35,8 +35,8 @@ pub(super) struct RecordedCall<M: Model> {
 pub(super) enum CallOutcome<A> {
     /// The call has no response, so it may or may not have taken effect.
     Unknown,
-    /// The call returned `answer`. `event` is the index of the response event, and `place` is the position shown to the
-    /// user.
+    /// The call returned `answer`. `event` is the index of the response event, and `position` is the event or line
+    /// number that messages show for it.
     Answered {
         answer: A,
         event: usize,
@@ -58,8 +58,8 @@ impl<M: Model> History<M> {
         History::counted_in("event")
     }
 
-    /// Creates an empty history whose event positions are in the given unit, such as `line`. Set positions with
-    /// [`at`](History::at).
+    /// Creates an empty history whose verdicts refer to events by the given word, such as `line` in "lines 3 to 6". Set
+    /// the numbers with [`at`](History::at).
     pub fn counted_in(unit: &'static str) -> Self {
         History {
             calls: Vec::new(),
@@ -69,7 +69,8 @@ impl<M: Model> History<M> {
         }
     }
 
-    /// Sets the position of the next event. Later events continue counting from there.
+    /// Sets the number by which verdicts refer to the next event, such as its line number. Later events continue
+    /// counting from there.
     pub fn at(&mut self, place: u64) {
         self.position = place;
     }

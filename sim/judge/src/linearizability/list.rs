@@ -1,5 +1,6 @@
-//! An array-backed doubly linked list of the calls that have not been placed yet. Removing an element and restoring it
-//! in reverse order take constant time (Knuth's dancing links, as in Lowe's linearizability testers).
+//! An array-backed doubly linked list, used for the calls that are not yet in the linearization. Removing elements, and
+//! restoring them in reverse order, takes constant time per element (Knuth's dancing links, as in Lowe's
+//! linearizability testers).
 
 /// Sentinel index before the first element and after the last.
 const NONE: usize = usize::MAX;

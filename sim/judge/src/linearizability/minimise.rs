@@ -1,8 +1,9 @@
-//! Minimises a set of calls that has no valid order.
+//! Minimises a set of calls that cannot be linearized.
 //!
-//! A call is removed by treating its outcome as unknown: it may have taken effect at any time after it was sent, or
-//! never. This only makes an order easier to find, so if there is still none, the remaining calls contradict each
-//! other. Those calls usually return shortly before the violation shows, so the latest calls are tried first.
+//! A call is removed from the set by treating its outcome as unknown: it may have taken effect at any time after it was
+//! sent, or never. This can only make a valid order easier to find. If there is still none, the remaining calls
+//! contradict each other. The contradicting calls usually return shortly before the violation is detected, so the
+//! latest calls are tried first.
 
 use super::budget::Budget;
 use super::history::{CallOutcome, History};
@@ -11,28 +12,30 @@ use super::partition::Partition;
 use super::search::{PartitionResult, PartitionSearch};
 use std::collections::BTreeSet;
 
-/// Budget of one trial search. A contradiction among a few responses is either found quickly or not worth the time.
+/// Work limits of each search that tests whether a subset of the calls can be linearized. They are small, because a
+/// contradiction among a few responses is either found quickly or not worth the time.
 const TRIAL_BUDGET: Budget = Budget {
     steps: 200_000,
     states: 200_000,
 };
 
-/// Maximum total number of steps of all trial searches.
+/// Maximum total number of search steps spent on minimising one counterexample.
 const STEPS_MAX: u64 = 5_000_000;
 
-/// Maximum size of a set from which calls are removed one at a time, without trying larger chunks first.
+/// Size up to which a counterexample is minimised by removing one call at a time. For larger sets, the minimiser first
+/// tries to remove larger chunks.
 const SMALL_SET_MAX: usize = 16;
 
-/// A set of calls that cannot be ordered.
+/// A set of calls whose responses cannot be linearized.
 pub(super) struct Counterexample {
     /// Indices of the calls in the history.
     pub(super) ids: Vec<usize>,
-    /// Whether a valid order was found after dropping the response of any single call.
+    /// Whether the set is known to be minimal: ignoring the response of any one call makes the rest linearizable.
     pub(super) is_minimal: bool,
 }
 
-/// Finds a small subset of `ids` that has no valid order. The full set must have none because `blocked` cannot be
-/// placed.
+/// Finds a small subset of the calls `ids` that cannot be linearized. The caller must have established that `ids`
+/// cannot be linearized, and that `blocked` is the call that fits nowhere in the order.
 pub(super) fn minimise<M: Model>(
     model: &M,
     history: &History<M>,
@@ -59,7 +62,8 @@ pub(super) fn minimise<M: Model>(
     Counterexample { ids, is_minimal }
 }
 
-/// Searches for a call whose response is impossible regardless of all other responses.
+/// Searches for a call whose response is impossible whatever the other calls returned, such as a read of a value that
+/// was never written.
 pub(super) fn find_impossible_response<M: Model>(
     model: &M,
     history: &History<M>,
@@ -86,7 +90,7 @@ pub(super) fn find_impossible_response<M: Model>(
     None
 }
 
-/// Result of a trial search over a subset of the responses.
+/// Result of testing whether a subset of the calls can be linearized.
 #[derive(PartialEq, Eq)]
 enum TrialResult {
     Linearizable,
@@ -111,8 +115,8 @@ impl<'h, M: Model> Minimiser<'h, M> {
         }
     }
 
-    /// Returns a suffix of `answered` that has no valid order, doubling its length in each trial. Falls back to all
-    /// calls.
+    /// Returns a suffix of the calls `answered` that cannot be linearized, found by doubling the suffix length until
+    /// one fails. Returns all of `answered` if no shorter suffix does.
     fn failing_suffix(&mut self, answered: &[usize]) -> BTreeSet<usize> {
         let mut length = 2;
         while length < answered.len() && self.steps_left > 0 {
@@ -128,8 +132,8 @@ impl<'h, M: Model> Minimiser<'h, M> {
         answered.iter().copied().collect()
     }
 
-    /// Removes all reads except `blocked`, if the rest still has no valid order. A write explains more than a read of
-    /// its value.
+    /// Removes all reads except `blocked` from `set`, if the remaining calls still cannot be linearized. Writes are
+    /// kept because a write makes a clearer counterexample than a read of the same value.
     fn without_reads(&mut self, set: BTreeSet<usize>, blocked: usize) -> BTreeSet<usize> {
         let ids = set.iter().copied();
         let written: BTreeSet<usize> = ids
@@ -141,8 +145,8 @@ impl<'h, M: Model> Minimiser<'h, M> {
         }
     }
 
-    /// Removes ever smaller chunks, down to single calls, while the set still has no valid order. Also returns whether
-    /// the result is known to be minimal.
+    /// Shrinks `set` by removing ever smaller chunks of calls, down to single calls, as long as the rest still cannot
+    /// be linearized. Also returns whether the result is known to be minimal.
     fn remove_chunks(&mut self, mut set: BTreeSet<usize>) -> (BTreeSet<usize>, bool) {
         let mut size = match set.len() {
             0..=SMALL_SET_MAX => 1,

@@ -30,16 +30,17 @@ use minimise::find_impossible_response;
 use partition::{Partition, group_by_part};
 use search::{PartitionResult, PartitionSearch};
 
-/// Default budget of [`check`]. It allows a few seconds and a few hundred megabytes per history.
+/// Default work limits of [`check`]. They correspond to a few seconds and a few hundred megabytes per history.
 pub const BUDGET: Budget = Budget {
     steps: 30_000_000,
     states: 2_000_000,
 };
 
-/// Step limit of the first search of each partition. Most violations show up quickly, so a small limit keeps one hard
-/// partition from hiding them.
+/// Step limit for each partition (the calls to one key, for example) in the first round of the search. Most violations
+/// are found quickly, so a small limit keeps one expensive partition from using up the budget before the others are
+/// searched.
 const FIRST_ROUND_STEPS: u64 = 4_000;
-/// Factor by which the step limit grows in each further round.
+/// Factor by which the search's step limit per partition grows from one round to the next.
 const STEP_GROWTH_FACTOR: u64 = 4;
 
 /// Checks whether a history is linearizable and, if it is not, reports the calls that cannot be ordered.
@@ -50,7 +51,7 @@ pub fn check<M: Model>(model: &M, history: &History<M>) -> Verdict {
     check_within(model, history, BUDGET)
 }
 
-/// Checks a history like [`check`], with the given budget.
+/// Checks a history like [`check`], but with the given limits on search steps and memory.
 pub fn check_within<M: Model>(model: &M, history: &History<M>, budget: Budget) -> Verdict {
     let parts = partitions(model, history);
     match search_partitions(model, history, &parts, budget) {
@@ -94,17 +95,17 @@ pub fn check_briefly<M: Model>(model: &M, history: &History<M>, budget: Budget) 
 
 /// Combined result of searching all partitions of a history.
 enum CheckOutcome<'p, 'h, M: Model> {
-    /// Every partition has a valid order.
+    /// Every partition of the history can be linearized.
     Linearizable,
-    /// The partition `part` has no valid order, because its call `blocked` cannot be placed.
+    /// The partition `part` cannot be linearized, because its call `blocked` fits nowhere in the order.
     NotLinearizable {
         part: &'p Partition<'h, M>,
         blocked: usize,
     },
-    /// The calls `ids` have no valid order, because the response of call `id` is impossible regardless of all other
-    /// responses.
+    /// The calls `ids` cannot be linearized, because call `id` returned a response that is impossible whatever the
+    /// other calls returned, such as a value that was never written.
     ImpossibleResponse { ids: Vec<usize>, id: usize },
-    /// The budget ran out before this partition was decided.
+    /// The search hit its work limit before it could tell whether this partition is linearizable.
     OverBudget(&'p Partition<'h, M>),
     /// No call has a known outcome.
     NoResponses,

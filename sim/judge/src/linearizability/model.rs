@@ -28,24 +28,27 @@ pub trait Model {
         answer: Option<&Self::Answer>,
     ) -> Option<Self::State>;
 
-    /// Returns whether the call leaves every state unchanged, like a read, given its response (or any response, if
-    /// `None`).
+    /// Returns whether the call never changes the state, as a read does not. If `answer` is given, this needs to hold
+    /// only for a call with that response. If it is `None`, it must hold for any response.
     ///
-    /// This hint speeds up the search. Returning `true` for a call that can change a state makes verdicts wrong.
+    /// The search uses this only to run faster. Returning `true` for a call that can change a state makes verdicts
+    /// wrong.
     fn is_read(&self, _call: &Self::Call, _answer: Option<&Self::Answer>) -> bool {
         false
     }
 
-    /// Returns whether the call is valid in every state and always leads to the same state, like a write.
+    /// Returns whether the call is a blind write: it is valid in every state, and always leads to the same state.
     ///
-    /// This hint speeds up the search. Returning `true` for any other call makes verdicts wrong.
+    /// The search uses this only to run faster. Returning `true` for any other call makes verdicts wrong.
     fn is_write(&self, _call: &Self::Call) -> bool {
         false
     }
 
-    /// Returns whether calls other than writes can lead from the state to one in which the read returns its response.
+    /// Returns whether the given read could still return the given response, in this state or a later one, if no blind
+    /// write (see `is_write`) happens first.
     ///
-    /// If they cannot, the search backtracks immediately. For example, appending to a text never changes its prefix.
+    /// If it could not, the search backtracks immediately. For example, appends never change the start of a text, so
+    /// they cannot lead from `ab` to a read of `xy`.
     fn can_reach(&self, _state: &Self::State, _read: &Self::Call, _answer: &Self::Answer) -> bool {
         true
     }

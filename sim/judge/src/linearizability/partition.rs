@@ -1,7 +1,7 @@
-//! Prepares the calls to one independent part of the system for the search.
+//! Prepares the calls to one independent part of the system, such as a key, for the linearization search.
 //!
-//! A call with a known response is *required*: it must appear in the order. A call with an unknown outcome is
-//! *optional*.
+//! A call with a known response is called *required*, because it must appear in the linearization. A call with an
+//! unknown outcome is called *optional*, because it may be left out.
 
 use super::history::{CallOutcome, History};
 use super::model::Model;
@@ -11,13 +11,16 @@ use std::collections::BTreeMap;
 pub(super) struct Partition<'h, M: Model> {
     /// All calls, in the order in which they were sent.
     pub(super) calls: Vec<PartitionCall<'h, M>>,
-    /// Invocations and responses of the required calls, in real-time order.
+    /// Invocation and response events of the calls with a known outcome, in real-time order.
     pub(super) events: Vec<CallEvent>,
-    /// Indices of the optional calls, in the order in which they were sent.
+    /// Indices in `calls` of the calls that have an unknown outcome and may change the state, in the order in which
+    /// they were sent. The linearization may leave them out.
     pub(super) optional: Vec<usize>,
-    /// Index of the first event after the earliest optional write was sent, or `usize::MAX` if there is no such write.
+    /// Index in `events` of the first event after the earliest write with an unknown outcome was sent, or `usize::MAX`
+    /// if there is no such write.
     pub(super) first_optional_write: usize,
-    /// Indices of the optional calls whose effect depends on the previous state.
+    /// Indices in `calls` of the calls that have an unknown outcome and whose effect depends on the previous state,
+    /// such as an append.
     pub(super) dependent: Vec<usize>,
 }
 
@@ -26,31 +29,34 @@ pub(super) struct PartitionCall<'h, M: Model> {
     /// Index of the call in the history.
     pub(super) id: usize,
     pub(super) call: &'h M::Call,
-    /// The response, or `None` if the outcome is unknown and the call is therefore optional.
+    /// The call's response, or `None` if its outcome is unknown, in which case the linearization may leave it out.
     pub(super) answer: Option<&'h M::Answer>,
     /// Whether the call leaves every state unchanged.
     pub(super) is_read: bool,
-    /// Whether the call's result is independent of the previous state.
+    /// Whether the call is a blind write, which leads to the same state whatever the previous state was.
     pub(super) is_write: bool,
-    /// Index of the call's invocation event. For an optional call, index of the first event after it was sent.
+    /// Index of the call's invocation in the partition's `events`. A call with an unknown outcome has no events there,
+    /// so for it this is the index of the first event after it was sent.
     pub(super) sent: usize,
-    /// Index of an optional call in the partition's `optional` list.
+    /// For a call with an unknown outcome, its index in the partition's `optional` list. This is also its position in
+    /// the search's bit set of linearized calls.
     pub(super) bit: usize,
-    /// An earlier identical optional call. Identical optional calls are placed only in the order in which they were
-    /// sent.
+    /// For a call with an unknown outcome, the index of an earlier identical call with an unknown outcome, if any. The
+    /// search linearizes such identical calls only in the order in which they were sent.
     pub(super) twin: Option<usize>,
 }
 
-/// The invocation of, or the response to, a required call.
+/// The invocation of, or the response to, a call with a known outcome.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct CallEvent {
     pub(super) call: usize,
     pub(super) is_end: bool,
-    /// Index of the same call's other event.
+    /// Index of the matching event of the same call: the response for an invocation, and the invocation for a response.
     pub(super) other: usize,
 }
 
-/// Groups the indices of a history's calls by part, in order of each part's first call. Withdrawn calls are left out.
+/// Groups the indices of a history's calls by the independent part of the system that they access, such as a key. The
+/// groups are ordered by their first call. Calls that are known to have had no effect are left out.
 pub(super) fn group_by_part<M: Model>(model: &M, history: &History<M>) -> Vec<Vec<usize>> {
     let mut parts: Vec<Vec<usize>> = Vec::new();
     let mut known: BTreeMap<&str, usize> = BTreeMap::new();
@@ -140,7 +146,7 @@ impl<'h, M: Model> Partition<'h, M> {
         part
     }
 
-    /// Returns the latest optional call so far that is identical to `call`.
+    /// Returns the most recently added call with an unknown outcome whose request is identical to that of `call`.
     fn twin_of(&self, call: usize) -> Option<usize> {
         let wanted = self.calls[call].call;
         let earlier = self.optional.iter().rev().take(TWINS_MAX);
@@ -150,6 +156,6 @@ impl<'h, M: Model> Partition<'h, M> {
     }
 }
 
-/// Maximum number of earlier optional calls searched for an identical one. Missing one costs time but cannot change a
-/// verdict.
+/// Maximum number of earlier calls with an unknown outcome that are scanned for an identical request. Overlooking one
+/// slows the search down, but cannot change a verdict.
 const TWINS_MAX: usize = 1_000;

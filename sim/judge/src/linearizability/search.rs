@@ -1,11 +1,14 @@
 //! Depth-first search for a linearization of one partition, with pruning and memoisation (Wing and Gong's algorithm
 //! with Lowe's memoisation).
 //!
+//! A call with a known outcome is *required*: it must appear in the linearization. A call with an unknown outcome is
+//! *optional*. To *place* a call is to append it to the linearization.
+//!
 //! The pruning rules, and why they lose no valid order:
 //! - A required read that is valid in the current state is placed immediately. Moving it here from anywhere in a valid
 //!   order affects no other call.
-//! - An optional call is tried only where it changes the state, and only after an identical earlier one. It is
-//!   unnecessary if the next call reaches the same state without it.
+//! - An optional call is tried only where it changes the state, and only after any identical earlier call has been
+//!   placed. It is unnecessary if the next call reaches the same state without it.
 //! - The search backtracks if a read is invalid in the current state and the model rules out every later state too.
 //! - A state is skipped if it was reached before with the same required calls and a subset of the optional ones.
 //!
@@ -21,72 +24,77 @@ use std::collections::btree_map;
 use std::hash::Hash as _;
 use xxhash_rust::xxh3::Xxh3;
 
-/// Result of searching one partition.
+/// Result of searching for a linearization of one partition of a history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum PartitionResult {
-    /// An order explains every response.
+    /// The calls have an order that explains every response.
     Linearizable,
-    /// No valid order exists. All calls that returned before `blocked` can be placed, but `blocked` cannot be placed
-    /// before it returns.
+    /// No valid order exists. All calls that returned before the call `blocked` can be linearized, but `blocked` fits
+    /// nowhere between its invocation and its response.
     NotLinearizable {
-        /// Index of the blocked call in the partition.
+        /// Index in the partition of the call that fits nowhere in the order.
         blocked: usize,
     },
-    /// The budget ran out before the search finished.
+    /// The search hit its step or memory limit before it finished.
     OverBudget,
 }
 
-/// Maximum number of sets of optional calls memoised per state. Comparing more is not worth the time.
+/// Limit on the memoised data per visited state. Each visit stores the set of calls with an unknown outcome that were
+/// in the linearization, and at most this many sets are kept. Comparing against more is not worth the time.
 const SETS_MAX: usize = 16;
 
-/// Number of 64-bit words of a set that use about as much memory as one memoised state.
+/// Number of 64-bit words of a memoised bit set that count as one state against the memory budget, because they use
+/// about as much memory.
 const WORDS_PER_STATE: usize = 8;
 
-/// Maximum number of distinct states recorded in which the watched call was invalid.
+/// Maximum number of distinct states to record in which the call under investigation was invalid. The explanation of a
+/// violation lists these states.
 pub(super) const REJECTING_STATES_MAX: usize = 4;
 
-/// A choice point on the search stack.
+/// A frame on the stack of the backtracking search: a state from which several calls can be tried next.
 struct ChoicePoint<S> {
     state: S,
-    /// Number of calls that had been placed when this point was reached.
+    /// Length of the linearization when the search reached this point.
     length: usize,
     cursor: CandidateCursor,
-    /// Whether an optional call led here and no call has been placed since.
+    /// Whether the last call in the linearization has an unknown outcome and led directly to this point.
     follows_optional: bool,
 }
 
-/// Position at which a choice point looks for its next candidate.
+/// Position from which the search continues to look for the next call to try in one stack frame.
 #[derive(Clone, Copy)]
 enum CandidateCursor {
-    /// At this event index, among the required calls.
+    /// Continue at this index in the events of the calls with a known outcome.
     Required(usize),
-    /// At the given index among the optional calls. The second value is the event index before which a candidate must
-    /// have been sent.
+    /// Continue among the calls with an unknown outcome. The first value is an index into their list. The second value
+    /// is an event index: only calls that were sent before that event can be tried.
     Optional(usize, usize),
 }
 
-/// State of the search of one partition.
+/// State of the search for a linearization of one partition of a history.
 pub(super) struct PartitionSearch<'p, 'h, M: Model> {
     model: &'p M,
     part: &'p Partition<'h, M>,
-    /// Events of the required calls that have not been placed yet.
+    /// Invocation and response events of the calls that have a known outcome and are not yet in the linearization.
     waiting: IndexList,
-    /// Calls in the order in which they have been placed.
+    /// The linearization so far, as indices of calls.
     order: Vec<usize>,
-    /// A random number for each call (Zobrist hashing). `placed_hash` is the XOR of the numbers of the required calls placed
-    /// so far.
+    /// A random number for each call (Zobrist hashing). `placed_hash` is the XOR of these numbers for all calls that
+    /// have a known outcome and are in the linearization so far.
     call_hashes: Vec<u128>,
     placed_hash: u128,
-    /// Bit set of the optional calls placed so far.
+    /// Bit set of the calls that have an unknown outcome and are in the linearization so far.
     placed_optional: Vec<u64>,
     visited: BTreeMap<u128, Vec<Box<[u64]>>>,
-    /// Size of the memoised data, in states. Sets count according to their length.
+    /// Memory used by `visited`, measured in states. A long bit set counts as several states.
     visited_size: usize,
     steps: u64,
     budget: Budget,
-    /// Index of the latest response event that has blocked the search.
+    /// Index of the latest response event at which the search had to backtrack. If no linearization exists, that
+    /// event's call is reported as the one that does not fit.
     furthest: usize,
-    /// A call for which the states in which it was invalid are recorded.
+    /// The call under investigation, if any. The search records the states in which this call is invalid, to explain a
+    /// violation.
     watched: Option<usize>,
     rejecting_states: Vec<M::State>,
 }
@@ -121,7 +129,8 @@ impl<'p, 'h, M: Model> PartitionSearch<'p, 'h, M> {
         self
     }
 
-    /// Returns the distinct states in which the watched call was tried and was invalid.
+    /// Returns the distinct states in which the search tried the call passed to `watching` and found its response
+    /// impossible.
     pub(super) fn rejecting_states(&self) -> &[M::State] {
         &self.rejecting_states
     }
@@ -174,8 +183,8 @@ impl<'p, 'h, M: Model> PartitionSearch<'p, 'h, M> {
         }
     }
 
-    /// Returns the next candidate of a choice point: a call and the resulting state. `before` is the previous choice
-    /// point, if only an optional call was placed between the two.
+    /// Returns the next call to try from `frame`, and the state that it leads to. `before` is the previous stack frame
+    /// if the only call between the two frames has an unknown outcome, and `None` otherwise.
     fn next_move(
         &mut self,
         frame: &mut ChoicePoint<M::State>,
@@ -225,7 +234,8 @@ impl<'p, 'h, M: Model> PartitionSearch<'p, 'h, M> {
         }
     }
 
-    /// Returns whether an optional call is still unplaced and its identical predecessor, if any, has been placed.
+    /// Returns whether a call with an unknown outcome may be appended to the linearization: it is not in it yet, and
+    /// any identical earlier call already is.
     fn is_eligible(&self, call: usize) -> bool {
         let is_used = |call: usize| {
             let bit = self.part.calls[call].bit;
@@ -251,7 +261,8 @@ impl<'p, 'h, M: Model> PartitionSearch<'p, 'h, M> {
         self.model.step(state, entry.call, entry.answer)
     }
 
-    /// Places every required read that is valid in `state`. Returns `false` if a remaining read can never become valid.
+    /// Appends to the linearization every read with a known response that can come next and is valid in `state`.
+    /// Returns `false` if one of the remaining reads can never become valid.
     fn place_valid_reads(&mut self, state: &M::State) -> bool {
         let mut next = self.waiting.first();
         while let Some(at) = next {
@@ -288,7 +299,8 @@ impl<'p, 'h, M: Model> PartitionSearch<'p, 'h, M> {
         answer.is_none_or(|answer| self.model.can_reach(state, call, answer))
     }
 
-    /// Returns whether an optional write, or a required write that is still unplaced, was sent before the event `end`.
+    /// Returns whether a write that could still be appended to the linearization was sent before the event `end`.
+    /// Writes with an unknown outcome always count. Other writes count if they are not yet in the linearization.
     fn has_write_before(&self, end: usize) -> bool {
         let moments = std::iter::successors(self.waiting.first(), |at| self.waiting.after(*at));
         let mut before = moments.take_while(|at| *at < end);
@@ -296,7 +308,7 @@ impl<'p, 'h, M: Model> PartitionSearch<'p, 'h, M> {
         self.part.first_optional_write <= end || before.any(is_write)
     }
 
-    /// Appends a call to the order.
+    /// Appends a call to the linearization.
     fn place(&mut self, call: usize) {
         self.order.push(call);
         let entry = &self.part.calls[call];
@@ -309,7 +321,7 @@ impl<'p, 'h, M: Model> PartitionSearch<'p, 'h, M> {
         }
     }
 
-    /// Removes all calls after the first `length` from the order.
+    /// Truncates the linearization to its first `length` calls.
     fn backtrack_to(&mut self, length: usize) {
         for call in self.order.drain(length..).rev() {
             let entry = &self.part.calls[call];
@@ -323,8 +335,8 @@ impl<'p, 'h, M: Model> PartitionSearch<'p, 'h, M> {
         }
     }
 
-    /// Memoises the state. Returns `false` if it was reached before with the same required calls and a subset of the
-    /// optional ones.
+    /// Records `state` as visited. Returns `false` if the search can skip it. That is the case if an earlier visit had
+    /// linearized the same calls with a known outcome, and a subset of the calls with an unknown outcome.
     fn visit(&mut self, state: &M::State) -> bool {
         let mut hasher = Xxh3::new();
         state.hash(&mut hasher);

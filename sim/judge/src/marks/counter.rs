@@ -21,7 +21,8 @@ struct TrackedCall<'h> {
     elections: u64,
     /// Members that were powered off when the call was sent.
     down: BTreeSet<u64>,
-    /// Log index of the token's login, if the member had not applied it when the call was sent.
+    /// Log index of the login that issued the call's token, if the member handling the call had not applied that index
+    /// when the call was sent.
     awaited: Option<u64>,
     /// Whether the call's user has been deleted since the call was sent.
     is_user_deleted: bool,
@@ -56,9 +57,9 @@ pub(super) struct CoverageCounter<'h> {
     calls: BTreeMap<u64, TrackedCall<'h>>,
     /// Call numbers by request id.
     requests: BTreeMap<u64, u64>,
-    /// Log index of each login's entry, by call number.
+    /// Log index of each login, by the login's call number.
     logins: BTreeMap<u64, u64>,
-    /// User of each live token, by the log index of its login.
+    /// User of each valid token, by the log index of the login that issued the token.
     tokens: BTreeMap<u64, &'h Text>,
     accounts: Accounts,
     /// Highest index that any member has applied.
@@ -86,7 +87,7 @@ impl<'h> CoverageCounter<'h> {
         }
     }
 
-    /// Returns how often `mark` has been hit so far.
+    /// Returns how often the coverage point `mark` has been reached so far.
     pub(super) fn count(&self, mark: Mark) -> u64 {
         self.counts.get(&mark).copied().unwrap_or(0)
     }
@@ -158,7 +159,7 @@ impl<'h> CoverageCounter<'h> {
         self.calls.insert(number, call);
     }
 
-    /// Counts rejections for a JWT's stale auth revision or expiry.
+    /// Counts a coverage point if the call was rejected because its JWT had expired or claimed a stale auth revision.
     fn on_jwt_rejection(&mut self, at_us: u64, number: u64, outcome: &Outcome) {
         let Outcome::Refused { message, .. } = outcome else {
             return;
@@ -304,7 +305,8 @@ impl<'h> CoverageCounter<'h> {
         }
     }
 
-    /// Counts a `lease-expire` entry. It has no effect if the lease was renewed after the entry was proposed.
+    /// Counts the coverage point, if any, that a `lease-expire` log entry reaches: either the expiry deleted keys, or
+    /// it had no effect because the lease was renewed after the entry was proposed.
     fn on_lease_expiry(&mut self, note: &LeaseNote, kv_revision: i64) {
         let renewed = self.leases.get(&note.lease);
         if renewed.is_some_and(|renewed| *renewed > note.renewed_index) {
@@ -358,7 +360,7 @@ impl<'h> CoverageCounter<'h> {
         self.calls.values().filter(|call| call.is_open)
     }
 
-    /// Returns the in-flight calls with which `user` changes auth.
+    /// Returns the numbers of the in-flight calls from `user` that change users, roles or whether auth is enabled.
     fn admin_calls_of(&self, user: &Text) -> Vec<u64> {
         let is_users_change = |call: &TrackedCall<'_>| {
             call.is_open && changes_auth(call.op) && call.token_user(&self.calls) == Some(user)
@@ -370,8 +372,8 @@ impl<'h> CoverageCounter<'h> {
             .collect()
     }
 
-    /// Whether some user has at least [`WRITES_IN_FLIGHT`] writes in flight that `before` permitted and the current
-    /// state denies.
+    /// Whether some user has at least [`WRITES_IN_FLIGHT`] writes in flight that the auth state `before` permitted and
+    /// that the current auth state denies.
     fn revokes_many_writes(&self, before: &Accounts) -> bool {
         let mut revoked: BTreeMap<&Text, usize> = BTreeMap::new();
         for call in self.open_calls().filter(|call| is_write(call.op)) {
@@ -408,7 +410,7 @@ fn is_write(op: &Op) -> bool {
     }
 }
 
-/// Whether the call is a one-shot read that needs authentication while auth is enabled.
+/// Whether the call is a non-streaming read that needs authentication while auth is enabled.
 fn is_protected_read(op: &Op) -> bool {
     let is_other = matches!(
         op,
@@ -428,7 +430,7 @@ fn is_protected_read(op: &Op) -> bool {
     !is_write(op) && !is_other
 }
 
-/// Whether the call changes users, roles or the auth setting.
+/// Whether the call changes users, roles or whether auth is enabled.
 fn changes_auth(op: &Op) -> bool {
     match op {
         Op::AuthEnable {}

@@ -1,21 +1,25 @@
 //! The coverage points and their names.
 
-/// A coverage point: a rare situation whose occurrences in a run are counted.
+/// A coverage point: a rare situation that tests should exercise, and whose occurrences in a run are counted. Plans and
+/// reports call coverage points "marks".
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Mark {
-    /// A login was retried because its user changed while the password was being compared.
+    /// A login was retried because its user was modified while the password was being verified.
     LoginRepeated,
-    /// A key-value call took effect although the auth revision had changed since its token was looked up.
+    /// A key-value call took effect although the auth revision changed between the lookup of its token and the
+    /// application of its log entry.
     AuthChangedInFlight,
     /// A call succeeded with a token that a different member had issued.
     TokenUsedOnOtherMember,
-    /// A call succeeded with a token whose login its member had not yet applied when the call was sent.
+    /// A call succeeded with a token so new that, when the call was sent, the receiving member had not yet applied the
+    /// login that issued it.
     TokenWaited,
-    /// A member returned `Unavailable` for a call because it still had not applied the login of the call's token.
+    /// A member returned `Unavailable` for a call because it had still not applied the login that issued the call's
+    /// token.
     TokenWaitTimedOut,
-    /// A user lost a permission while at least eight of that user's writes that needed it were in flight.
+    /// A user lost a permission while at least eight writes from that user which needed the permission were in flight.
     RevokeWithEightWritesInFlight,
-    /// Auth was disabled while there were live tokens.
+    /// Auth was disabled while valid tokens existed.
     AuthOffWithLiveTokens,
     /// Auth was enabled while a read was in flight.
     EnableDuringRead,
@@ -23,13 +27,13 @@ pub enum Mark {
     LoginOverLeaderChange,
     /// A member applied two auth changes at consecutive log indices at the same virtual time.
     TwoAuthChangesAtOnce,
-    /// A user was deleted and recreated while one of that user's auth changes was in flight.
+    /// A user was deleted and recreated while an auth change sent by that user was in flight.
     AdminRecreatedInFlight,
     /// A login succeeded while a minority of the members was powered off throughout the call.
     MinorityDownWithLogins,
     /// A member truncated log entries that conflicted with those of a later leader.
     ConflictingTailRemoved,
-    /// A member lost power during a commit to its disk.
+    /// A member lost power in the middle of committing a write to its disk.
     PowerCutInCommit,
     /// A member stopped because its disk failed.
     StoppedForDisk,
@@ -37,13 +41,13 @@ pub enum Mark {
     SnapshotInstalled,
     /// A lease expired, and the expiry deleted attached keys.
     LeaseExpired,
-    /// A lease survived because it was renewed while its expiry entry was in flight.
+    /// A lease survived because it was renewed after its expiry had been proposed but before the expiry was applied.
     LeaseExpiryOutrun,
     /// A member cancelled a watch.
     WatchEnded,
     /// A key-value call was rejected because its JWT claimed a stale auth revision.
     ClaimTooOld,
-    /// A call was rejected because its JWT had expired on its member's clock.
+    /// A call was rejected because its JWT had expired according to the clock of the member that handled it.
     ClaimExpired,
     /// A member that can verify but not sign JWTs became the leader.
     VerifierLeads,
@@ -52,7 +56,7 @@ pub enum Mark {
 }
 
 impl Mark {
-    /// All coverage points, in the order of the coverage table.
+    /// All coverage points, in the order in which coverage reports list them.
     pub const ALL: [Mark; 23] = [
         Mark::LoginRepeated,
         Mark::AuthChangedInFlight,

@@ -1,10 +1,11 @@
-//! Counts the coverage points in a finished history.
+//! Counts how often a finished history reached each coverage point.
 //!
-//! A coverage point is a rare situation. An `ok` verdict says something about that situation only if the run reached
-//! it. These counts complement those of the delay windows, which only the running server can count.
+//! A coverage point is a rare situation that tests should exercise. An `ok` verdict says something about that situation
+//! only if the run reached it. The counts of delay windows (points in the server's code where the simulator can add a
+//! delay) are collected separately, because only the running server can count them.
 //!
-//! A coverage point records that something happened. Whether it was correct is for the checker to decide, so nothing
-//! here fails on any history. Events after the faults are healed do not count.
+//! A coverage point records only that something happened. The checker decides whether it was correct, so this module
+//! never fails on any history. Events after the faults are healed are not counted.
 
 mod counter;
 mod mark;
@@ -20,8 +21,8 @@ use crate::record::{History, What};
 use counter::CoverageCounter;
 use std::collections::BTreeMap;
 
-/// Hit counts of coverage points or delay windows, by name. Names with a count of zero are included, so that a report
-/// can show them.
+/// Number of times that a run reached each coverage point (a rare situation) or delay window (a point where the
+/// simulator can delay the server), by name. Names with a count of zero are included, so that a report can show them.
 pub type Marks = BTreeMap<String, u64>;
 
 /// Counts how often `history` reaches each coverage point. The result has an entry for every point.

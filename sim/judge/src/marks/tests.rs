@@ -17,7 +17,8 @@ struct CoverageScript {
     calls: u64,
     index: u64,
     frozen: bool,
-    /// Whether new entries act as alice, with an auth revision that has changed since her token was looked up.
+    /// Whether new log entries carry the user alice and an outdated auth revision, as if auth had changed after her
+    /// token was looked up.
     has_stale_stamp: bool,
 }
 
@@ -43,7 +44,7 @@ impl CoverageScript {
         call
     }
 
-    /// Commits `call` as the next entry, and applies it on members 1 and 2.
+    /// Commits `call` as the next log entry with the result `decision`, and applies it on members 1 and 2.
     fn commit(&mut self, call: u64, decision: &str) {
         self.index += 1;
         let (member, request_id) = (1, 100 + self.index);
@@ -82,7 +83,7 @@ impl CoverageScript {
         })));
     }
 
-    /// Applies the latest entry on a lagging member.
+    /// Applies the latest log entry on a lagging member.
     fn catch_up(&mut self, member: u64) {
         self.apply(member, self.index, 100 + self.index, "ok");
     }
@@ -229,7 +230,7 @@ fn unavailable(message: &str) -> Outcome {
     }
 }
 
-/// Asserts that the script hits exactly the expected coverage points, with the expected counts.
+/// Asserts that the script's history reaches exactly the coverage points in `expected`, each the given number of times.
 #[track_caller]
 fn check(script: CoverageScript, expected: &[(Mark, u64)]) {
     let marks = script.marks();
@@ -367,7 +368,8 @@ fn disabling_auth_is_counted_only_while_tokens_are_live() {
     check(script, &[(Mark::AuthOffWithLiveTokens, 1)]);
 }
 
-/// Commits an internal entry, and applies `make` to the members' records of it.
+/// Commits a log entry that no client proposed, with the result `decision`. `make` fills in each member's record of the
+/// entry.
 fn commit_internal(script: &mut CoverageScript, decision: &str, make: impl Fn(&mut Applied)) {
     script.commit(0, decision);
     for event in script.events.iter_mut().rev().take(2) {
@@ -406,8 +408,8 @@ fn automatic_compaction_is_counted_unless_it_is_rejected() {
     check(script, &[(Mark::AutoCompacted, 1)]);
 }
 
-/// Commits an expiry of lease 7 for its renewal at `renewed_index`. `revision` is the key-value revision after the
-/// entry.
+/// Commits a log entry that expires lease 7, provided that the lease was last renewed at log index `renewed_index`.
+/// `revision` is the key-value revision after the entry.
 fn expire_lease(script: &mut CoverageScript, renewed_index: u64, revision: i64) {
     commit_internal(script, "ok", |applied| {
         applied.kind = "lease-expire".into();

@@ -1,5 +1,5 @@
-//! Model of users, roles, the auth setting and the auth revision, with the preconditions and effects of each auth
-//! change.
+//! Model of users, roles, the auth revision and whether auth is enabled, with the preconditions and effects of each
+//! auth change.
 
 use super::fingerprint::FingerprintHasher;
 use super::refusal::Refusal;
@@ -13,18 +13,18 @@ use std::sync::Arc;
 /// Name of the role that has all permissions, and of the user that must hold it while auth is enabled.
 const ROOT: &str = "root";
 
-/// A user's password, roles and epoch in the model.
+/// A user in the reference model: the password, the roles, and the auth revision at which the password was set.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct UserAccount {
-    /// Identifier that stands for the user's password.
+    /// The user's password as the history records it. The model only compares it for equality.
     pub password: Text,
     roles: BTreeSet<Text>,
     /// Auth revision after the user's creation or last password change, whichever is later.
     pub password_revision: u64,
 }
 
-/// The model's auth state except for tokens: users, roles, the auth setting and the auth revision. Clones share their
-/// data.
+/// The reference model's auth state except for tokens: users, roles, the auth revision and whether auth is enabled.
+/// Clones share their data, so cloning is cheap.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Accounts {
     enabled: bool,
@@ -33,7 +33,7 @@ pub(crate) struct Accounts {
     epoch_floor: u64,
     users: OrdMap<Text, Arc<UserAccount>>,
     roles: OrdMap<Text, Arc<Vec<Grant>>>,
-    /// XOR of the fingerprints of all users and roles.
+    /// XOR of the hashes of all users and roles.
     entries_hash: u128,
 }
 
@@ -62,20 +62,22 @@ impl Accounts {
         self.revision
     }
 
-    /// Returns the auth generation, which counts every auth change including AuthEnable.
+    /// Returns a counter that increases with every auth change. Unlike the auth revision, it also increases on
+    /// AuthEnable.
     pub(crate) fn generation(&self) -> u64 {
         self.generation
     }
 
-    /// Returns the auth revision after the last AuthDisable, which is the lower bound of every user's epoch.
+    /// Returns the auth revision just after the last AuthDisable. Tokens that were issued at a lower auth revision are
+    /// invalid for every user.
     pub(crate) fn epoch_floor(&self) -> u64 {
         self.epoch_floor
     }
 
-    /// Returns a hash of the auth state that ignores the users' epochs. Collisions are negligible.
+    /// Returns a hash of the auth state. Collisions are negligible.
     ///
-    /// Two states that differ only in their epochs are equivalent for a caller that tracks separately which tokens are
-    /// valid.
+    /// The hash ignores the auth revision at which each user's tokens were last invalidated (the user's credential
+    /// epoch). States that differ only in this are equivalent for code that tracks the validity of tokens separately.
     pub(crate) fn fingerprint(&self) -> u128 {
         let mut hasher = FingerprintHasher::of("accounts");
         hasher.number(u64::from(self.enabled));
@@ -95,8 +97,9 @@ impl Accounts {
             .is_some_and(|user| user.password == password)
     }
 
-    /// Returns the user's epoch, or `None` if there is no such user. Creating the user, changing its password and
-    /// AuthDisable each start a new epoch.
+    /// Returns the user's credential epoch: the auth revision after the most recent of the user's creation, the user's
+    /// last password change and the last AuthDisable. Tokens from an earlier epoch are invalid. Returns `None` if there
+    /// is no such user.
     pub(crate) fn epoch(&self, name: &str) -> Option<u64> {
         self.user(name)
             .map(|user| user.password_revision.max(self.epoch_floor))
@@ -118,7 +121,7 @@ impl Accounts {
             .is_some_and(|user| user.roles.contains(role))
     }
 
-    /// Whether the user may write (if `to_write`) or read every key in `span`.
+    /// Whether the user may write (if `to_write` is true) or read (otherwise) every key in the key range `span`.
     pub(crate) fn allows(&self, name: &str, to_write: bool, span: &Span) -> bool {
         let Some(user) = self.user(name) else {
             return false;
@@ -390,7 +393,7 @@ impl Accounts {
         }
     }
 
-    /// Increments the generation and the auth revision, and returns the new revision.
+    /// Increments the auth revision and the counter of auth changes, and returns the new auth revision.
     fn advance(&mut self) -> u64 {
         self.generation += 1;
         self.revision += 1;

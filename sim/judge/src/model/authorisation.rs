@@ -1,5 +1,6 @@
-//! Authorises calls. The checks run in this order: auth setting, identity, validity of the credential, a JWT's auth
-//! revision, permission.
+//! Authorises calls in the reference model. It checks, in this order, whether auth is enabled, whether the caller has a
+//! credential, whether that credential is valid, whether a JWT's auth revision is current, and whether the user has
+//! permission.
 
 use super::accounts::Accounts;
 use super::refusal::Refusal;
@@ -44,8 +45,9 @@ impl ReferenceModel {
         }
     }
 
-    /// Whether a JWT must claim the current auth revision for `op`. Every call for keys requires that. A lease call
-    /// requires it only if it touches keys and the user is not an administrator.
+    /// Whether `op` is rejected if the caller's JWT claims an auth revision older than the current one. This holds for
+    /// every key-value call. It holds for a lease call only if the call affects attached keys and the user is not an
+    /// administrator.
     fn needs_current_revision(&self, user: &str, op: &Op, expanded: &Op) -> bool {
         match op {
             Op::LeaseGrant { .. }
@@ -94,8 +96,8 @@ impl Accounts {
         }
     }
 
-    /// Whether `user` has the permission for every key in the key-value call `op`. Both branches of a transaction
-    /// count, because the response would otherwise reveal the result of its comparisons.
+    /// Whether `user` has permission for every key in the key-value call `op`. Both branches of a transaction are
+    /// checked, because otherwise a denial would reveal which branch the compare conditions selected.
     fn may_touch(&self, user: &str, op: &Op) -> bool {
         let may_read = |key: &str, end: &str| self.allows(user, false, &Span::new(key, end));
         let may_write = |key: &str, end: &str| self.allows(user, true, &Span::new(key, end));

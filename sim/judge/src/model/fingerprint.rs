@@ -1,13 +1,15 @@
-//! Fingerprints of the model's state. The fingerprint of a state is the XOR of those of its parts, so a change rehashes
-//! only the part that it touches (Zobrist hashing).
+//! Fingerprints (128-bit hashes) of the model's state. The fingerprint of a state is the XOR of the fingerprints of its
+//! parts, so a change rehashes only the part that it touches (Zobrist hashing).
 
 use xxhash_rust::xxh3::xxh3_128;
 
-/// Builds the fingerprint of one part of the state from a kind and then fields in a fixed order.
+/// Computes the 128-bit hash of one item of the model's state, such as a user or a key. The input is a name for the
+/// kind of item, followed by the item's fields in a fixed order.
 pub(crate) struct FingerprintHasher(Vec<u8>);
 
 impl FingerprintHasher {
-    /// Starts the fingerprint of a part of the given kind.
+    /// Creates a hasher for one item of the state. `kind` names the type of the item, so that items of different types
+    /// get different hashes.
     pub(crate) fn of(kind: &str) -> FingerprintHasher {
         let mut hasher = FingerprintHasher(Vec::with_capacity(64));
         hasher.text(kind);

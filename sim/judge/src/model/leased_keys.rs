@@ -1,4 +1,4 @@
-//! Effects of leases on keys, and the keys that a call touches through its leases.
+//! Models how leases affect their attached keys, and determines which keys a call affects through a lease.
 
 use super::keyspace::Keyspace;
 use super::leases::ModelLease;
@@ -7,10 +7,11 @@ use crate::text::Text;
 use std::borrow::Cow;
 
 impl Keyspace {
-    /// Expands `op` with an explicit put or get for each key that it touches through a lease, for permission checks.
+    /// Returns `op` extended with an explicit put or get for each key that it affects through a lease. The result is
+    /// used only for permission checks.
     ///
-    /// Attaching a key, renewing and revoking all affect when the lease's keys are deleted, so they need write
-    /// permission on all of those keys.
+    /// Attaching a key to a lease, renewing the lease and revoking it all affect when the lease's keys are deleted, so
+    /// they need write permission on all of those keys.
     pub(crate) fn with_leased_keys<'o>(&self, op: &'o Op) -> Cow<'o, Op> {
         if !op.is_about_leases() {
             return Cow::Borrowed(op);
@@ -102,7 +103,7 @@ impl Keyspace {
         }
     }
 
-    /// Applies a `lease-expire` entry. It has no effect if the lease was renewed after the entry was proposed.
+    /// Applies a `lease-expire` log entry. It has no effect if the lease was renewed after the entry was proposed.
     pub(super) fn expire_lease(&mut self, note: &LeaseNote) {
         let held = self.leases.live.get(&note.lease);
         if held.is_some_and(|lease| lease.renewed_index == note.renewed_index) {

@@ -15,8 +15,8 @@ pub(super) struct Membership {
     removed: OrdSet<u64>,
     /// Nodes with an active NOSPACE alarm, whether or not they are members.
     no_space: OrdSet<u64>,
-    /// Nodes whose NOSPACE alarm was raised before they joined. Joining gives a node a new id, so no later call disarms
-    /// that alarm.
+    /// Nodes for which a NOSPACE alarm was raised before they joined the cluster. A node gets a new member id when it
+    /// joins, so no later call can disarm the alarm under its old id.
     no_space_before_join: OrdSet<u64>,
 }
 
@@ -95,7 +95,8 @@ impl Membership {
     }
 }
 
-/// Whether the call may write new data. Both branches of a transaction count.
+/// Whether the call may write new data, and is therefore rejected under a NOSPACE alarm. A transaction counts if either
+/// branch may write.
 fn writes(op: &Op) -> bool {
     match op {
         Op::Put { .. } | Op::PutWith { .. } | Op::LeaseGrant { .. } => true,
@@ -110,7 +111,8 @@ fn writes(op: &Op) -> bool {
 mod tests {
     use super::*;
 
-    /// Checks each change in turn, applies it if it is accepted, and returns the results.
+    /// Runs the membership changes `ops` in order on a new model, applying those that are accepted. Returns the result
+    /// of each.
     fn changes<const N: usize>(ops: [Op; N]) -> [Result<(), Refusal>; N] {
         let mut members = Membership::default();
         ops.map(|op| {

@@ -38,18 +38,20 @@ pub(crate) enum Caller {
     Anonymous,
     /// A caller that presents a token or a certificate.
     Bearer {
-        /// Call number of the login.
+        /// Call number of the login that issued the token, or the number assigned to the certificate.
         login: u64,
     },
-    /// A token holder that is waiting for a lock or an election. The token's expiry no longer applies.
+    /// A token holder whose call is already waiting for a lock or an election. The call stays authorised even if the
+    /// token expires during the wait.
     Waiter {
-        /// Call number of the login.
+        /// Call number of the login that issued the token.
         login: u64,
     },
 }
 
 impl Caller {
-    /// Returns this caller as a waiter for a lock or an election.
+    /// Converts a caller with a credential to `Caller::Waiter`, which stays authorised after its token expires. Returns
+    /// other callers unchanged.
     pub(crate) fn waiting(self) -> Caller {
         match self {
             Caller::Bearer { login } => Caller::Waiter { login },
@@ -88,7 +90,7 @@ impl ReferenceModel {
         self.members.initial = initial.into_iter().collect();
     }
 
-    /// Returns the users, the roles and the auth setting.
+    /// Returns the auth state: the users, the roles and whether auth is enabled.
     pub(crate) fn accounts(&self) -> &Accounts {
         &self.accounts
     }
@@ -103,12 +105,13 @@ impl ReferenceModel {
         self.keys.revision()
     }
 
-    /// Returns the history of every user's passwords and epochs.
+    /// Returns the record of which password each user had at each log index.
     pub(crate) fn passwords(&self) -> &PasswordHistory {
         &self.passwords
     }
 
-    /// Decides a call and executes it if it is accepted. Logins use [`ReferenceModel::issue`] instead.
+    /// Checks whether a call is allowed and valid and, if so, executes it as the log entry at `index`. Logins use
+    /// [`ReferenceModel::issue`] instead.
     ///
     /// # Errors
     /// Returns the error that the caller must receive. The state is then unchanged.
@@ -117,7 +120,8 @@ impl ReferenceModel {
         Ok(self.perform(index, op))
     }
 
-    /// Decides a call without executing it. Checks the caller's authorisation first, then the call's preconditions.
+    /// Determines whether a call would be accepted, without executing it. Checks the caller's authorisation first, and
+    /// then the call's preconditions.
     ///
     /// # Errors
     /// Returns the error that the caller must receive.
@@ -131,8 +135,9 @@ impl ReferenceModel {
         self.members.check(op)
     }
 
-    /// Checks the preconditions of an authorised call against the keys and the accounts. Membership is not checked,
-    /// because it is unknown without the members' records.
+    /// Checks the preconditions of an authorised call against the key-value store, the users and the roles.
+    /// Preconditions on cluster membership are not checked, because the membership is unknown without the members'
+    /// records.
     ///
     /// # Errors
     /// Returns the error for the first precondition that fails.
@@ -141,7 +146,7 @@ impl ReferenceModel {
         self.accounts.check(op)
     }
 
-    /// Decides a read-only call and returns its response.
+    /// Authorises and validates a read-only call, and returns its response.
     ///
     /// # Errors
     /// Returns the error that the caller must receive.
@@ -150,10 +155,10 @@ impl ReferenceModel {
         Ok(self.look_up(op))
     }
 
-    /// Issues a simple token at `index` for `login`, which presented `password` for `user`.
+    /// Issues a simple token at log index `index` for the login call `login`, which presented `password` for `user`.
     ///
-    /// `since` is the first index at which the password may have been compared. Returns whether the password was
-    /// correct at any index from `since` to `index`.
+    /// `since` is the lowest log index at which the member may have verified the password. Returns whether the password
+    /// was correct at some index from `since` to `index`.
     pub(crate) fn issue(
         &mut self,
         index: u64,
@@ -168,8 +173,8 @@ impl ReferenceModel {
         was_correct
     }
 
-    /// Issues a JWT that claims the auth revision at `index`. Returns whether the password was correct at any index
-    /// from `since` to `index`.
+    /// Issues a JWT for the login call `login`. The JWT claims the auth revision that is current at log index `index`.
+    /// Returns whether the password was correct at some index from `since` to `index`.
     pub(crate) fn issue_jwt(
         &mut self,
         index: u64,
@@ -185,7 +190,7 @@ impl ReferenceModel {
         was_correct
     }
 
-    /// Registers a JWT of which only the claims are known. A forged JWT is ignored.
+    /// Makes the model accept a JWT on the basis of its claims alone, without a login. A forged JWT is not registered.
     pub(crate) fn register_jwt(&mut self, signed: &Signed) {
         if !signed.forged {
             let token = IssuedToken {
@@ -203,7 +208,8 @@ impl ReferenceModel {
         }
     }
 
-    /// Registers a client certificate for `user`. `number` must differ from every call number.
+    /// Registers a client certificate for `user`. `number` identifies the certificate, and must differ from every call
+    /// number because call numbers identify tokens.
     pub(crate) fn register_certificate(&mut self, number: u64, user: &str) {
         let certificate = IssuedToken {
             is_certificate: true,
@@ -293,19 +299,22 @@ impl ReferenceModel {
         self.keys.expire_lease(note);
     }
 
-    /// Returns the token of `login`, if one was issued.
+    /// Returns the token that the login call numbered `login` issued, if any.
     pub(crate) fn token(&self, login: u64) -> Option<&IssuedToken> {
         self.tokens.get(login)
     }
 
-    /// Whether the token of `login` is valid: it has not been invalidated, and it belongs to its user's current epoch.
+    /// Whether the token issued by the login call `login` is valid. It is not if it has expired or been evicted, or if
+    /// its user's password has changed, the user was deleted or auth was disabled since it was issued.
     pub(crate) fn is_token_valid(&self, login: u64) -> bool {
         self.token(login)
             .is_some_and(|token| token.invalidation.is_none())
             && self.is_of_current_epoch(login)
     }
 
-    /// Whether the token of `login` belongs to its user's current epoch, regardless of its expiry.
+    /// Whether the token issued by the login call `login` belongs to its user's current credential epoch: since it was
+    /// issued, the user has not been deleted or given a new password, and auth has not been disabled. Expiry is not
+    /// considered.
     fn is_of_current_epoch(&self, login: u64) -> bool {
         let held = self.token(login);
         if held.is_some_and(|token| token.is_certificate) {
@@ -342,8 +351,8 @@ impl ReferenceModel {
         }
     }
 
-    /// Applies the `token-expire` entry at `index`, and returns the logins whose tokens it expired. A token that was
-    /// refreshed after the entry was proposed stays valid.
+    /// Applies the `token-expire` log entry at `index`, and returns the call numbers of the logins whose tokens it
+    /// expired. A token that was refreshed after the entry was proposed stays valid.
     pub(crate) fn expire(&mut self, index: u64, notes: &[TokenNote]) -> Vec<u64> {
         let mut ended = Vec::new();
         for note in notes {

@@ -1,5 +1,6 @@
-//! History of each user's passwords and epochs by log index. It determines which passwords a login may have been
-//! compared with.
+//! Records which password each user had at each log index, to determine which passwords a login may have been verified
+//! against. It also records each user's credential epoch: the auth revision at which the user's earlier tokens were
+//! last invalidated.
 
 use super::accounts::Accounts;
 use crate::record::Op;
@@ -7,19 +8,20 @@ use crate::text::Text;
 use imbl::{OrdMap, Vector};
 use std::ops::RangeInclusive;
 
-/// A user's password and epoch from a log index on.
+/// A user's password from one log index until the user's next record.
 #[derive(Clone, Debug)]
 struct PasswordRecord {
     index: u64,
-    /// The password and the epoch before the AuthDisable floor is applied. `None` if the user was deleted.
+    /// The password, and the auth revision at which it was set. `None` if the user was deleted at this log index.
     user: Option<(Text, u64)>,
 }
 
-/// History of every user's passwords and epochs, by log index.
+/// Records, by log index, each user's passwords and the auth revisions at which the user's tokens were invalidated.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct PasswordHistory {
     users: OrdMap<Text, Vector<PasswordRecord>>,
-    /// Log index of each AuthDisable, and the minimum epoch from that index on.
+    /// For each AuthDisable, its log index and the auth revision after it. From that index on, no user's credential
+    /// epoch is lower than this revision.
     floors: Vector<(u64, u64)>,
 }
 
@@ -43,7 +45,9 @@ impl PasswordHistory {
         }
     }
 
-    /// Returns the user's epochs within `window` in which `password` was correct, oldest first.
+    /// Returns the credential epochs in which `password` was the user's password, within the range of log indices
+    /// `window`, oldest first. An epoch is identified by the auth revision at which it began, through the user's
+    /// creation, a password change or AuthDisable.
     pub(crate) fn epochs_with(
         &self,
         user: &str,
@@ -68,7 +72,7 @@ impl PasswordHistory {
         epochs
     }
 
-    /// Returns the last index in `window` at which `password` was the user's password.
+    /// Returns the last log index in the range `window` at which `password` was the user's password.
     pub(crate) fn last_with(
         &self,
         user: &str,
@@ -79,8 +83,8 @@ impl PasswordHistory {
         intervals.iter().map(|(interval, _)| *interval.end()).max()
     }
 
-    /// Returns the intervals of `window` in which `password` was correct, each with its epoch before the AuthDisable
-    /// floor is applied.
+    /// Returns the ranges of log indices within `window` in which `password` was the user's password. Each is paired
+    /// with the auth revision at which that password was set.
     fn intervals_with(
         &self,
         user: &str,

@@ -7,8 +7,8 @@ pub enum Refusal {
     UserEmpty,
     /// The token was never valid, or is no longer valid.
     InvalidToken,
-    /// A call for keys presented a JWT whose auth revision is older than the current one. This error is never correct
-    /// for other credentials.
+    /// A key-value call presented a JWT whose auth revision is older than the current one. This error is never correct
+    /// for a simple token or a certificate.
     OldRevision,
     /// The caller lacks the permission.
     PermissionDenied,
@@ -30,8 +30,8 @@ pub enum Refusal {
     AuthFailed,
     /// A login was attempted while auth is disabled.
     NotEnabled,
-    /// The call would delete the user or role `root` or revoke that role from that user while auth is enabled, or it
-    /// grants an empty key range.
+    /// The call would delete the user `root`, delete the role `root`, or revoke that role from that user, while auth is
+    /// enabled. Also returned for granting a permission on an empty key range.
     InvalidManagement,
     /// RevokeRole named a role that the user does not hold.
     RoleNotGranted,
@@ -39,7 +39,8 @@ pub enum Refusal {
     PermissionNotGranted,
     /// A read or a compaction requested a revision that does not exist yet.
     FutureRevision,
-    /// A read requested a compacted revision, or a compaction would remove nothing.
+    /// A read requested a revision that has been compacted, or a compaction requested a revision that is already
+    /// compacted.
     Compacted,
     /// A write was attempted while a NOSPACE alarm is active.
     NoSpace,
@@ -114,7 +115,7 @@ impl Refusal {
         Refusal::NobodyElected,
     ];
 
-    /// Whether the error depends only on the membership, the members' health or the leadership.
+    /// Whether the error depends only on cluster membership, the members' health or which member is the leader.
     pub(crate) fn is_about_members(self) -> bool {
         matches!(
             self,
@@ -128,8 +129,8 @@ impl Refusal {
         ) || self.is_about_leadership()
     }
 
-    /// Whether the error depends on which member is or can become the leader. The model does not track that, but such
-    /// an error implies that the caller was authorised.
+    /// Whether the error depends on which member is, or can become, the raft leader. The model does not track
+    /// leadership, so it concludes from such an error only that the caller was authorised.
     pub(crate) fn is_about_leadership(self) -> bool {
         matches!(self, Refusal::NotLeader | Refusal::BadTransferee)
     }
@@ -179,7 +180,7 @@ impl Refusal {
         }
     }
 
-    /// Returns the error whose unprefixed text is `text`.
+    /// Returns the error whose message, without etcd's prefix, is `text`.
     pub fn from_text(text: &str) -> Option<Refusal> {
         Refusal::ALL
             .into_iter()

@@ -1,5 +1,5 @@
-//! Key ranges, and the check whether a list of grants covers one. The check sorts and scans the grants, and
-//! deliberately uses none of the data structures of a fast implementation.
+//! Key ranges, and the check whether a list of granted permissions covers a key range. The check simply sorts and scans
+//! the permissions, and deliberately avoids the data structures of a fast implementation.
 
 use crate::record::{Grant, GrantKind};
 
@@ -15,7 +15,7 @@ pub struct Span {
 }
 
 impl Span {
-    /// Creates the range that `key` and `range_end` denote in a request or a grant.
+    /// Creates the key range that `key` and `range_end` denote in an etcd request or permission.
     pub fn new(key: &str, range_end: &str) -> Span {
         let first = key.as_bytes().to_vec();
         let end = match range_end {
@@ -69,12 +69,13 @@ impl Span {
     }
 }
 
-/// Whether `key` and `range_end` form a valid range for a grant.
+/// Whether `key` and `range_end` form a key range on which a permission can be granted.
 pub(super) fn may_be_granted(key: &str, range_end: &str) -> bool {
     !key.is_empty() && !Span::new(key, range_end).is_empty()
 }
 
-/// Whether `grants` together permit writing (if `to_write`) or reading every key in `span`.
+/// Whether the permissions `grants`, taken together, allow writing (if `to_write` is true) or reading (otherwise) every
+/// key in the key range `span`.
 pub(super) fn is_covered<'a>(
     grants: impl Iterator<Item = &'a Grant>,
     to_write: bool,

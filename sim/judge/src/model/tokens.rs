@@ -1,5 +1,6 @@
-//! Model of simple tokens. A login issues a token and log entries refresh it. It is invalidated by expiry, by eviction
-//! for a later login, or by a change of its user's epoch.
+//! Model of simple tokens. A login issues a token and log entries refresh it. A token becomes invalid when it expires,
+//! when a later login evicts it, or when its user's credential epoch ends: the user is deleted, the password is changed
+//! or auth is disabled.
 //!
 //! JWTs and certificates are also registered here, but are never refreshed or evicted and do not count towards the
 //! limits.
@@ -13,33 +14,38 @@ use imbl::{OrdMap, OrdSet};
 pub(crate) struct IssuedToken {
     /// Name of the user that the token identifies.
     pub user: Text,
-    /// Log index of the login's entry.
+    /// Index of the log entry of the login that issued the token.
     pub index: u64,
-    /// Auth revision at the login's entry.
+    /// Auth revision when the login's log entry was applied.
     pub auth_revision: u64,
-    /// The user's epochs during the login in which the presented password was correct. The token is valid while the
-    /// user's epoch is one of these, regardless of the epoch in which it was really issued (P6).
+    /// Credential epochs in which the token is valid. A user's epoch is the auth revision of the user's creation, the
+    /// last password change or the last AuthDisable, whichever is latest.
+    ///
+    /// The list has each epoch that overlapped the login and in which the presented password was correct. It does not
+    /// matter in which of them the token was really issued (property P6).
     pub epochs: Vec<u64>,
     /// The auth revision that a JWT claims, or `None` for other credentials.
     ///
-    /// The cluster does not store JWTs, so only their claims and their user's epoch can invalidate them. `epochs` is
-    /// empty for a JWT that was signed outside the cluster or whose login has not been replayed yet.
+    /// The cluster does not store JWTs. A JWT therefore becomes invalid only through its own claims, or when its user
+    /// is deleted, the password is changed or auth is disabled. `epochs` is empty for a JWT that was signed outside the
+    /// cluster, or whose login the checker has not replayed yet.
     pub claim: Option<u64>,
     /// Whether this credential is a client certificate. Only its issuer can invalidate a certificate, so it stays valid
     /// in the model.
     pub is_certificate: bool,
-    /// Number of refreshes so far. An expiry entry takes effect only if its proposer had seen the same number.
+    /// Number of times that the token has been refreshed. A `token-expire` log entry carries the count that its
+    /// proposer saw, and takes effect only if that count is still current.
     pub refreshes: u64,
-    /// Log index of the last refresh, or of the login.
+    /// Log index of the token's last refresh, or of its login if it has never been refreshed.
     pub refreshed_at: u64,
-    /// The token's invalidation, if it has happened.
+    /// Log index and cause of the token's invalidation, or `None` if the token has not been invalidated.
     pub invalidation: Option<TokenInvalidation>,
 }
 
 /// The log index at which a token was invalidated, and the cause.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct TokenInvalidation {
-    /// Index of the entry that invalidated the token.
+    /// Index of the log entry that invalidated the token.
     pub index: u64,
     /// Cause of the invalidation.
     pub cause: InvalidationCause,
@@ -56,13 +62,13 @@ pub(crate) enum InvalidationCause {
     EpochChanged,
 }
 
-/// All tokens that were ever issued, with an index of those that are still live.
+/// All tokens that were ever issued, with a per-user lookup of those that are still valid.
 #[derive(Clone, Debug, Default)]
 pub(super) struct TokenTable {
     rules: TokenRules,
-    /// All tokens, by the call number of their login.
+    /// All tokens, keyed by the call number of the login that issued them.
     issued: OrdMap<u64, IssuedToken>,
-    /// Call number of each login, by the log index of its entry.
+    /// Map from the log index of each login to its call number in the history.
     logins: OrdMap<u64, u64>,
     /// Each user's live tokens as `(last refresh index, login index)`, least recently refreshed first.
     live: OrdMap<Text, OrdSet<(u64, u64)>>,
@@ -83,7 +89,8 @@ impl TokenTable {
         self.issued.get(&login)
     }
 
-    /// Whether the limits allow another token for `user`. They always do if it evicts another token of the same user.
+    /// Whether the per-user and total token limits allow another token for `user`. A user who is at the per-user limit
+    /// can always get one, because the new token evicts one of that user's old tokens.
     pub(super) fn can_issue(&self, user: &str) -> bool {
         self.is_at_user_limit(user) || self.live_count < self.rules.total_max
     }
@@ -94,12 +101,13 @@ impl TokenTable {
         live > 0 && live as u64 >= self.rules.per_user_max
     }
 
-    /// Registers a JWT or a certificate, without counting it towards the limits.
+    /// Registers a JWT or a certificate. It does not count towards the per-user and total token limits.
     pub(super) fn register(&mut self, call: u64, token: IssuedToken) {
         self.issued.insert(call, token);
     }
 
-    /// Adds the token of `login`, evicting the user's least recently refreshed tokens if necessary.
+    /// Adds the token that the login with call number `login` issued. Evicts the user's least recently refreshed tokens
+    /// if the user is at the per-user limit.
     pub(super) fn issue(&mut self, login: u64, token: IssuedToken) {
         while self.is_at_user_limit(&token.user) {
             let Some((_, oldest)) = self.live.get(&token.user).and_then(OrdSet::get_min) else {
@@ -114,7 +122,8 @@ impl TokenTable {
         self.issued.insert(login, token);
     }
 
-    /// Invalidates all live tokens of `user`, or of all users if it is `None`.
+    /// Invalidates all live tokens of `user`, or of all users if `user` is `None`. `index` is the log index of the user
+    /// deletion, password change or AuthDisable that causes this.
     pub(super) fn end_epoch(&mut self, user: Option<&str>, index: u64) {
         let of_user = |(name, _): &(&Text, _)| user.is_none_or(|user| user == name.as_str());
         let live = self.live.iter().filter(of_user);

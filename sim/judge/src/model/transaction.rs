@@ -13,8 +13,8 @@ pub(super) struct KeyspaceTxn<'a> {
     changed: bool,
 }
 
-/// The branch that a transaction takes, with the same information for each operation in that branch. Empty for an
-/// operation that is not a transaction.
+/// The branch (success or failure) that a transaction takes and, recursively, the branches that its nested transactions
+/// take. `inner` has one element per operation of the branch, and is empty for an operation that is not a transaction.
 #[derive(Default)]
 struct BranchPath {
     succeeded: bool,
@@ -32,7 +32,7 @@ impl Keyspace {
         }
     }
 
-    /// Whether every comparison holds.
+    /// Whether all of a transaction's comparisons are true in the current state.
     pub(super) fn holds(&self, compares: &[Compare]) -> bool {
         compares.iter().all(|compare| {
             let pairs = self.pairs(&compare.key, compare.range_end(), i64::MAX);
@@ -87,8 +87,10 @@ impl KeyspaceTxn<'_> {
         self.changed
     }
 
-    /// Executes one operation and returns its response without a header. Comparisons in nested transactions also see
-    /// the keys as they were before the first change (`compareToPath` in etcd's `server/etcdserver/txn/txn.go`).
+    /// Executes one operation and returns its response without a header.
+    ///
+    /// As in etcd, all comparisons, including those of nested transactions, are evaluated on the keys as they were
+    /// before the operation's first write (`compareToPath` in `server/etcdserver/txn/txn.go`).
     pub(super) fn run(&mut self, op: &Op) -> Reply {
         let path = self.keys.path(op);
         self.run_on_path(op, &path)

@@ -14,7 +14,8 @@ pub(crate) enum WatcherIdentity {
     User {
         /// The user's name.
         name: Text,
-        /// The user's epoch when the watch was opened.
+        /// The user's credential epoch when the watch was opened: the auth revision of the user's creation, the last
+        /// password change or the last AuthDisable, whichever is latest.
         epoch: u64,
     },
     /// A user identified by a JWT or a certificate. Both identify the user even while auth is disabled.
@@ -27,8 +28,8 @@ pub(crate) enum WatcherIdentity {
 }
 
 impl ReferenceModel {
-    /// Returns the identity of a watch that `caller` opens in this state. A simple token identifies no user while auth
-    /// is disabled.
+    /// Returns the identity under which `caller` would open a watch in this state. A caller with a simple token is
+    /// anonymous while auth is disabled.
     pub(crate) fn watcher(&self, caller: Caller) -> WatcherIdentity {
         let Caller::Bearer { login } = caller else {
             return WatcherIdentity::Anonymous;

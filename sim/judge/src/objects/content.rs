@@ -1,14 +1,15 @@
 //! An appendable string for the key-value model.
 //!
-//! A search holds thousands of states that differ only in their last pieces. Strings therefore share their common
-//! prefix, and are compared by fingerprints that are computed from those of their pieces.
+//! The linearizability search holds thousands of states whose strings differ only in the last appended pieces. Strings
+//! therefore share their common prefix in memory. They are compared by hash, and a string's hash is computed from the
+//! hashes of its pieces.
 
 use crate::text::Text;
 use std::fmt;
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
-/// Number of trailing characters displayed of a long string. The end is shown because it holds the latest appends.
+/// Number of characters that are displayed of a long string. They are taken from the end, where the latest appends are.
 const DISPLAY_CHARS_MAX: usize = 60;
 
 /// An immutable string with cheap appending and comparison. Clones share their memory.
@@ -72,7 +73,7 @@ impl Content {
         })
     }
 
-    /// Iterates over the pieces from last to first.
+    /// Iterates over the appended pieces of the string, from last to first.
     fn pieces(&self) -> impl Iterator<Item = &Text> {
         let pieces = std::iter::successors(self.last.as_deref(), |piece| piece.before.as_deref());
         pieces.map(|piece| &piece.text)
@@ -80,7 +81,7 @@ impl Content {
 }
 
 impl Drop for ContentPiece {
-    /// Drops the chain iteratively, because recursion over a long chain would overflow the stack.
+    /// Drops the linked list of pieces in a loop, because recursion over a long list would overflow the stack.
     fn drop(&mut self) {
         let mut next = self.before.take();
         while let Some(mut piece) = next.and_then(Arc::into_inner) {
@@ -146,9 +147,10 @@ impl fmt::Display for Content {
 /// 1 in (2^61)^2.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 struct RollingHash {
-    /// Hash value for each base.
+    /// Hash value for each of the two polynomial bases.
     rest: [u64; 2],
-    /// Each base raised to the string's length. Concatenation multiplies the hash of a prefix by this factor.
+    /// Each of the two polynomial bases, raised to the string's length. When this string is appended to another, the
+    /// other string's hash is multiplied by this factor.
     shift: [u64; 2],
 }
 

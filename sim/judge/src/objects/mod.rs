@@ -1,4 +1,5 @@
-//! Models of common objects for [`check`](crate::linearizability::check): registers and a key-value store.
+//! Models of common objects for the linearizability checker, [`check`](crate::linearizability::check): read/write
+//! registers and a key-value store.
 
 mod content;
 mod key_value;

@@ -1,4 +1,4 @@
-//! Model of registers, each under its own key: read, write and compare-and-set.
+//! Linearizability model of registers, each a single value under its own key, with read, write and compare-and-set.
 
 use crate::linearizability::Model;
 use crate::text::Text;
@@ -56,12 +56,12 @@ pub enum RegisterAnswer {
     Value(Text),
     /// A write or a compare-and-set succeeded.
     Done,
-    /// A compare-and-set failed because the register held another value.
+    /// A compare-and-set failed because the register did not hold the expected value.
     Other,
 }
 
 impl Default for Register {
-    /// Returns a model whose registers start as `nil`, meaning no value.
+    /// Returns a model in which every register starts with the string `nil`, which stands for "no value".
     fn default() -> Self {
         Register {
             initial: "nil".into(),

@@ -7,7 +7,7 @@ use crate::text::Text;
 /// Model of registers whose responses may include a version, the number of changes so far.
 #[derive(Clone, Debug, Default)]
 pub struct VersionedRegister {
-    /// Model of the registers' values.
+    /// Underlying model without versions, which tracks the registers' values.
     pub register: Register,
 }
 

@@ -9,7 +9,8 @@ use serde::{Deserialize, Serialize};
 pub struct Compare {
     /// Key whose latest version is compared, or the first key of a range.
     pub key: Text,
-    /// Value that the key's field must equal, or an [`Operand::Condition`] for any other comparison.
+    /// The field of the key to test, with the value that it must equal. For a comparison other than equality on one
+    /// key, this holds an [`Operand::Condition`] instead.
     pub equals: Operand,
 }
 
@@ -32,7 +33,7 @@ pub enum Operand {
     Condition(Box<Condition>),
 }
 
-/// A condition that every key in a range must satisfy.
+/// A transaction comparison that every key in a key range must satisfy.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Condition {
     range_end: Text,
@@ -40,7 +41,7 @@ pub struct Condition {
     operand: Operand,
 }
 
-/// Required relation between a key's field and the operand of a comparison.
+/// Operator of a transaction comparison: the relation that a key's field must have to the operand.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Relation {
     /// The field equals the operand.
@@ -80,7 +81,8 @@ impl Compare {
         }
     }
 
-    /// Returns the relation and the operand. The operand is never a condition.
+    /// Returns the comparison's operator and operand. The operand is never an [`Operand::Condition`], because that is
+    /// unwrapped.
     pub fn terms(&self) -> (Relation, &Operand) {
         match &self.equals {
             Operand::Condition(condition) => (condition.relation, &condition.operand),
@@ -89,7 +91,8 @@ impl Compare {
     }
 }
 
-/// Serialised form of a [`Compare`]. The name of the field that holds the operand gives the relation.
+/// Serialised form of a [`Compare`]. The operand is in exactly one of the fields `equals`, `differs`, `greater` and
+/// `less`, and that field's name is the comparison's operator.
 #[derive(Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Written {

@@ -1,10 +1,10 @@
-//! Records of the raft messages between members: their metadata and delivery, but not the contents of entries. Most
-//! messages resemble others, so messages that differ only in their times are grouped.
+//! Records of the raft messages between members: their metadata and delivery, but not the contents of log entries. To
+//! save space, messages that differ only in their send and arrival times are stored as one group.
 
 use crate::text::Text;
 use serde::{Deserialize, Serialize};
 
-/// A group of raft messages from one member to another that differ only in their times.
+/// A group of raft messages from one member to another that differ only in their send and arrival times.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "Row", into = "Row")]
 pub struct Messages {
@@ -17,11 +17,13 @@ pub struct Messages {
     pub kind: Text,
     /// The sender's raft term.
     pub term: u64,
-    /// Log index in the messages. For an append, it is the index before the first entry. For a response, it is the last
-    /// index acknowledged or, in a rejection, the sender's last index. For a vote request, it is the candidate's last
-    /// index, and for a snapshot the snapshot's index.
+    /// Log index that the messages carry. Its meaning depends on the message type:
+    /// - append: the index before the first entry;
+    /// - response: the last acknowledged index or, in a rejection, the sender's last index;
+    /// - vote request: the candidate's last index;
+    /// - snapshot: the snapshot's index.
     pub index: u64,
-    /// Number of entries in each message.
+    /// Number of log entries in each message.
     pub entries: u64,
     /// Commit index of the sender, for message types that carry it.
     pub commit: u64,
@@ -40,8 +42,9 @@ pub enum MessageEnd {
     Open,
 }
 
-/// Serialised form of [`Messages`], with the fields in the same order. The list has two values per message: the time
-/// since the previous message was sent, and then the latency or the reason why the message did not arrive.
+/// Serialised form of [`Messages`], with the fields in the same order. The last field has two values per message. The
+/// first is the time since the previous message was sent. The second is the latency, or the reason why the message did
+/// not arrive.
 #[derive(Serialize, Deserialize)]
 struct Row(u64, u64, Text, u64, u64, u64, u64, Vec<DeliveryValue>);
 

@@ -1,8 +1,9 @@
-//! The history of one run: every call with its virtual times, every entry that each member applied, and every fault. A
-//! history is the checker's only input. The `check` command reads it from a file of JSON lines that starts with a
-//! header.
+//! The history of one run: every call with its virtual start and end times, every log entry that each member applied,
+//! and every fault. A history is the checker's only input. The `check` command reads it from a file of JSON lines that
+//! starts with a header.
 //!
-//! A history contains no secrets: passwords appear as ids, and tokens as the numbers of the logins that issued them.
+//! A history contains no secrets. Each password is replaced by an id, and each token by the call number of the login
+//! that issued it.
 
 mod compare;
 mod message;
@@ -44,11 +45,11 @@ pub struct Header {
     pub format: String,
     /// [`FORMAT_VERSION`] of the writer.
     pub version: u32,
-    /// Name of the plan.
+    /// Name of the plan (the scenario file or generated test) that was run.
     pub scenario: String,
     /// Random seed of the run.
     pub seed: u64,
-    /// Slug of the planted bug that was enabled, if any.
+    /// Name (slug) of the known bug that was deliberately enabled for this run, if any.
     pub bug: Option<String>,
     /// Short commit hash of the program that ran, with the suffix `-dirty` if it had uncommitted changes. `None` if the
     /// commit is unknown, as in older files.
@@ -62,7 +63,7 @@ pub struct Header {
     /// JWT settings, if logins issue JWTs instead of simple tokens.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub signed: Option<SignedRules>,
-    /// Retention of automatic compaction, if it is enabled.
+    /// Amount of key history that automatic compaction keeps, or `None` if automatic compaction is disabled.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retention: Option<Retention>,
 }
@@ -84,7 +85,8 @@ impl Header {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Retention {
-    /// Keep every revision that was current within this many milliseconds, by a member's own clock.
+    /// Keep every revision that was the latest one at some time in the past this many milliseconds, as measured by a
+    /// member's own clock.
     TimeMs(u64),
     /// Keep this many revisions.
     Revisions(u64),
@@ -94,7 +96,7 @@ pub enum Retention {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct SignedRules {
-    /// Lifetime of a JWT from its login, in seconds of the signing member's wall clock.
+    /// Lifetime of a JWT in seconds, counted from the login on the wall clock of the member that signs it.
     pub ttl_s: u64,
     /// Members that can verify JWTs but cannot sign them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -107,9 +109,9 @@ pub struct SignedRules {
 pub struct TokenRules {
     /// Lifetime of a token after its last use, in milliseconds of a member's own clock.
     pub ttl_ms: u64,
-    /// Maximum number of live tokens per user. A further login evicts the least recently refreshed token.
+    /// Maximum number of live tokens per user. At this limit, a login evicts the user's least recently refreshed token.
     pub per_user_max: u64,
-    /// Maximum number of live tokens of all users together. A further login is rejected.
+    /// Maximum number of live tokens of all users together. At this limit, a login that would add a token is rejected.
     pub total_max: u64,
     /// Maximum drift of a member's clock in either direction, in parts per million.
     pub drift_ppm: u64,
@@ -137,7 +139,8 @@ pub struct Event {
 }
 
 impl History {
-    /// Builds the final `Over` event for this history. `objection` is the failure that the run itself detected, if any.
+    /// Builds the `Over` event that ends this history. `objection` is a failure that the simulator detected during the
+    /// run, such as a cluster that made no progress, or `None`.
     pub fn ending(&self, objection: Option<&Verdict>) -> Event {
         let failure = objection.map(|verdict| Box::new(Failure::from(verdict)));
         Event {
@@ -146,8 +149,8 @@ impl History {
         }
     }
 
-    /// Returns how the run ended: `Ok`, or the failure that the run itself detected. Returns `None` if the last event
-    /// is not `Over`.
+    /// Returns how the run ended: `Ok`, or a failure that the simulator detected during the run. Returns `None` if the
+    /// history lacks its final `Over` event.
     pub fn end(&self) -> Option<Result<(), &Failure>> {
         match &self.events.last()?.what {
             What::Over { failure } => Some(failure.as_deref().map_or(Ok(()), Err)),
@@ -169,11 +172,12 @@ pub enum What {
     Invoke {
         /// Number of the call. Numbers start at 1 and are unique within the run.
         call: u64,
-        /// Name of the client. Each copy of a client in the plan has its own name.
+        /// Name of the client. If the plan runs several copies of one client, each copy has its own name.
         client: Text,
         /// Number of the member to which the call is sent, starting at 1.
         member: u64,
-        /// Number of the call whose token is presented, if any: a login, or the call in [`Signed::call`].
+        /// The auth token that the call presents, if any. It is identified by the call number of the login that issued
+        /// it or, for a JWT, by [`Signed::call`].
         #[serde(default, skip_serializing_if = "Option::is_none")]
         token: Option<u64>,
         /// The request, with passwords and tokens replaced by ids.
@@ -183,10 +187,11 @@ pub enum What {
     Return {
         /// Number of the call.
         call: u64,
-        /// The response, or the error if the client received none.
+        /// Outcome of the call: a response, a rejection, or an unknown outcome.
         outcome: Outcome,
     },
-    /// A member proposed a call to raft. A retried login is proposed again with a new request id.
+    /// A member proposed a call to raft. If the member retries a login, it proposes the login again with a new request
+    /// id.
     Proposed {
         /// Member that received the call.
         member: u64,
@@ -195,16 +200,16 @@ pub enum What {
         /// Request id in the log entry.
         request_id: u64,
     },
-    /// A member answered a call from its published view, without a log entry.
+    /// A member answered a call from a read-only snapshot of its applied state, without proposing a log entry.
     Served {
         /// Member that answered.
         member: u64,
         /// Number of the call.
         call: u64,
-        /// Applied index of the view.
+        /// Applied index of the state from which the member answered.
         index: u64,
     },
-    /// A member applied an entry.
+    /// A member applied a log entry.
     Applied(Box<Applied>),
     /// A member started and loaded its store.
     Started {
@@ -231,14 +236,14 @@ pub enum What {
     },
     /// A member replaced its state with a snapshot, skipping the entries in between.
     Installed(Box<Installed>),
-    /// A member compared its derived in-memory data with the data that a restart would rebuild from the stored state.
-    /// This happens after each start, after each snapshot installation, and on a probe.
+    /// A member checked that its in-memory state equals the state that a restart would rebuild from its disk. This
+    /// happens after each start, after each snapshot installation, and when the member is asked for its state hashes.
     Compared {
-        /// Member that made the comparison.
+        /// Member that checked its in-memory state.
         member: u64,
         /// Applied index of the member.
         index: u64,
-        /// Whether the current and the rebuilt data were equal.
+        /// Whether the in-memory state equalled the state that was rebuilt from disk.
         equal: bool,
     },
     /// A member gained or lost leadership.
@@ -250,7 +255,8 @@ pub enum What {
         /// Whether the member is the leader after the change.
         leader: bool,
     },
-    /// A fault was injected, or a fault had a rare consequence.
+    /// The simulator injected or healed a fault, or recorded a rare consequence of one, such as a member that discarded
+    /// the end of its log.
     Fault {
         /// Description of the fault, such as `kill n2`.
         what: String,
@@ -264,8 +270,8 @@ pub enum What {
     },
     /// A client obtained a JWT.
     Signed(Box<Signed>),
-    /// A member's wall clock was set, or its drift changed. Recorded only in runs with JWTs, which depend on the clock.
-    /// A member without such an event has an accurate clock.
+    /// A member's wall clock was set, or its drift changed. This is recorded only in runs with JWTs, because their
+    /// expiry depends on the wall clock. A member without such an event has an accurate clock.
     Clock {
         /// Member whose clock changed.
         member: u64,
@@ -276,9 +282,9 @@ pub enum What {
     },
     /// All faults have been healed. From here on, the cluster must make progress.
     Healed,
-    /// Hashes of a member's state, taken at a checkpoint or at the end of the run.
+    /// Hashes of a member's state at one applied index, which the checker compares between members.
     Probe {
-        /// Member that was probed.
+        /// Member whose state was hashed.
         member: u64,
         /// Applied index that the hashes describe.
         index: u64,
@@ -286,22 +292,23 @@ pub enum What {
         kv_hash: u32,
         /// Hash over users, roles, tokens, the auth-enabled flag and revisions.
         auth_hash: u64,
-        /// Running hash over every applied entry.
+        /// Running hash over every applied log entry.
         digest: u64,
     },
     /// A batch of raft messages between members.
     ///
-    /// Messages are recorded at the end of the run. The list is empty if none were sent. Heartbeat responses are
-    /// included only if they did not arrive. A history without this event comes from a program that did not record
-    /// messages.
+    /// These events are written at the end of the run. The list is empty if no messages were sent. Heartbeat responses
+    /// are included only if they did not arrive. If a history has no such event, the program that wrote it did not
+    /// record raft messages.
     Messages {
         /// Groups of identical messages, ordered by the time at which the first of each group was sent.
         messages: Box<[Messages]>,
     },
-    /// The run ended. This is the last event. It is missing from truncated histories and from those of programs that
-    /// did not record it.
+    /// The run ended. This is the last event. It is missing if the history is truncated, or if the program that wrote
+    /// the history does not record this event.
     Over {
-        /// Failure that the run itself detected and that other events do not show, if any.
+        /// Failure that the simulator detected during the run and that no other event shows, such as a cluster that
+        /// made no progress. `None` if there was none.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         failure: Option<Box<Failure>>,
     },
@@ -313,7 +320,8 @@ pub enum What {
 pub struct Failure {
     /// Category of the failure.
     pub verdict: VerdictKind,
-    /// The violated property, or the stage that could not decide.
+    /// Id of the violated property, such as `P17`. For an undecided run, the name of the check that could not reach a
+    /// verdict.
     pub property: String,
     /// One-sentence description of the failure.
     pub sentence: String,
@@ -338,32 +346,32 @@ pub struct Applied {
     pub index: u64,
     /// Raft term in which the entry was proposed.
     pub term: u64,
-    /// The entry's request id; 0 for raft's own entries.
+    /// Request id of the log entry; 0 for entries that raft itself creates.
     pub request_id: u64,
     /// Kind of the operation (`put`, `authenticate`, …), empty for raft's own entries.
     pub kind: Text,
-    /// User in the entry's header, empty for none.
+    /// User name that the log entry's request header carries, or empty if it has none.
     pub user: Text,
-    /// Auth revision in the entry's header.
+    /// Auth revision that the log entry's request header carries.
     pub header_auth_revision: u64,
     /// Result of applying the entry: `ok`, `again` (a login that must be retried), or the error text.
     pub decision: Text,
-    /// Auth revision after the entry.
+    /// Auth revision after the log entry was applied.
     pub auth_revision: u64,
-    /// Whether auth is enabled after the entry.
+    /// Whether auth is enabled after the log entry was applied.
     pub auth_enabled: bool,
-    /// For `auto-compact`: the key-value revision to compact to. It is 32 bits wide because no history needs more, and
-    /// a wider field would enlarge every record.
+    /// For an `auto-compact` log entry: the key-value revision to compact to. The field is 32 bits wide because no
+    /// history needs more, and a wider field would enlarge every record.
     #[serde(default, skip_serializing_if = "is_zero_revision")]
     pub compacted: u32,
-    /// Key-value revision after the entry.
+    /// Key-value revision after the log entry was applied.
     pub kv_revision: i64,
-    /// The member's running hash after the entry.
+    /// Running hash over all log entries that the member has applied, including this one.
     pub digest: u64,
-    /// For `token-refresh` and `token-expire`: the tokens that the entry names.
+    /// The tokens that a `token-refresh` or `token-expire` log entry refreshes or expires. Empty for other entries.
     #[serde(default, skip_serializing_if = "<[_]>::is_empty")]
     pub tokens: Box<[TokenNote]>,
-    /// For `lease-expire`: the lease that the entry names.
+    /// The lease that a `lease-expire` log entry expires. `None` for other entries.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lease: Option<Box<LeaseNote>>,
 }
@@ -372,16 +380,17 @@ pub struct Applied {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Signed {
-    /// Number of the call that identifies the token in the history: the login that issued it or, for a token signed
-    /// outside the cluster, the AuthStatus call that supplied its auth revision.
+    /// Call number by which the history refers to this JWT. Usually it is that of the login that issued the JWT. If a
+    /// client signed the JWT itself, it is that of the AuthStatus call from which the client took the auth revision.
     pub call: u64,
     /// User name in the token.
     pub user: Text,
     /// Auth revision in the token.
     pub revision: u64,
-    /// Expiry in true time, in microseconds since the start of the run. Negative if the token expired before the run.
+    /// Expiry time of the JWT, in microseconds of true (undrifted) time since the start of the run. Negative if the JWT
+    /// expired before the run began.
     pub expires_us: i64,
-    /// Whether the token was signed with a key that the members do not trust.
+    /// Whether the JWT was signed with a signing key that the members do not trust.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub forged: bool,
 }
@@ -401,28 +410,30 @@ pub struct Installed {
     pub auth_enabled: bool,
     /// Key-value revision of the snapshot.
     pub kv_revision: i64,
-    /// Running hash over every entry up to the index.
+    /// Running hash over every log entry up to the snapshot's index.
     pub digest: u64,
 }
 
-/// Reference to a simple token in a `token-refresh` or `token-expire` entry.
+/// Reference to a simple token in a `token-refresh` or `token-expire` log entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct TokenNote {
     /// Log index of the login that issued the token.
     pub login_index: u64,
-    /// For an expiry, the number of refreshes of the token that the proposer had seen. For a refresh, 0.
+    /// In a `token-expire` log entry, the number of refreshes of the token that the proposing member had seen. Always 0
+    /// in a `token-refresh` entry.
     #[serde(default, skip_serializing_if = "is_zero_count")]
     pub refresh_count: u64,
 }
 
-/// Reference to a lease in a `lease-expire` entry.
+/// Reference to a lease in a `lease-expire` log entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct LeaseNote {
     /// Id of the lease.
     pub lease: i64,
-    /// Log index of the last renewal, or of the grant, that the entry's proposer had seen.
+    /// Log index of the lease's last renewal, as seen by the member that proposed the expiry. For a lease that was
+    /// never renewed, the log index of its grant.
     pub renewed_index: u64,
 }
 
@@ -455,8 +466,8 @@ pub enum Outcome {
         /// Error message from the member.
         message: Text,
     },
-    /// The outcome is indeterminate, for example because the response was lost. The call may have taken effect, may do
-    /// so later, or never.
+    /// The outcome is indeterminate, for example because the response was lost. The call may have taken effect, may
+    /// take effect later, or may never take effect.
     Unknown {
         /// Name of the gRPC status code.
         code: Text,
@@ -472,7 +483,7 @@ pub struct Reply {
     /// Key-value revision in the response header.
     #[serde(skip_serializing_if = "is_zero")]
     pub revision: i64,
-    /// Key-value pairs that a range returned, or the previous pairs of a write.
+    /// Key-value pairs that a range read returned or, for a put or a delete, the pairs as they were before the write.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub kvs: Vec<Pair>,
     /// Number of keys that a range counted or a delete removed.
@@ -512,8 +523,8 @@ pub struct Watched {
     /// Message with which the member cancelled the watch, if it did.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ended: Option<Text>,
-    /// Whether the client closed the watch after listening for its planned duration. If neither this nor `ended` is
-    /// set, the stream broke and later events are unknown.
+    /// Whether the client itself closed the watch, after listening for the planned time. If this is false and `ended`
+    /// is `None`, the stream broke and later events are unknown.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub left: bool,
 }

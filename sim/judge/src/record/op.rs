@@ -7,7 +7,7 @@ use super::{Grant, is_zero};
 use crate::text::Text;
 use serde::{Deserialize, Serialize};
 
-/// A client's request, as a step of a plan or a call in a history. Passwords are represented by ids.
+/// A client's request, as a step of a test plan or a call in a history. Passwords are represented by ids.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "do", rename_all = "kebab-case", deny_unknown_fields)]
 #[non_exhaustive]
@@ -185,7 +185,7 @@ pub enum Op {
     },
     /// LeaseLeases: lists all leases.
     Leases {},
-    /// Lock: joins the queue of a lock, and waits until all earlier entries have left it.
+    /// Lock: joins the queue of a lock, and waits until all earlier holders and waiters have left the queue.
     Lock {
         /// Name of the lock.
         name: Text,
@@ -199,8 +199,8 @@ pub enum Op {
         /// Lease that holds the lock or waits for it.
         lease: i64,
     },
-    /// Campaign: joins the queue of an election, and waits to become its leader. It works like Lock, but the key holds
-    /// a value.
+    /// Campaign: joins the queue of an election, and waits to become its leader. It works like Lock, except that the
+    /// candidate's key also stores a value.
     Campaign {
         /// Name of the election.
         name: Text,
@@ -209,7 +209,7 @@ pub enum Op {
         /// Value that the candidate proclaims.
         value: Text,
     },
-    /// Proclaim: changes the value of an election's leader.
+    /// Proclaim: changes the value that an election's leader publishes.
     Proclaim {
         /// Name of the election.
         name: Text,
@@ -217,8 +217,8 @@ pub enum Op {
         lease: i64,
         /// New value to proclaim.
         value: Text,
-        /// Create revision of the leader's key, from the Campaign response. In a plan, 0 stands for the revision that
-        /// the client last received, or for 1 if it has received none.
+        /// Create revision of the leader's key, from the Campaign response. In a test plan, 0 is a placeholder: the
+        /// client fills in the revision that it last received, or 1 if it has received none.
         #[serde(default, skip_serializing_if = "is_zero")]
         elected: i64,
     },
@@ -228,7 +228,8 @@ pub enum Op {
         name: Text,
         /// Lease of the leader.
         lease: i64,
-        /// Create revision of the leader's key, as in Proclaim.
+        /// Create revision of the leader's key, from the Campaign response. In a test plan, 0 is a placeholder, as it
+        /// is for Proclaim.
         #[serde(default, skip_serializing_if = "is_zero")]
         elected: i64,
     },
@@ -265,8 +266,8 @@ pub enum Op {
         /// Number of the member whose alarm is disarmed.
         of: u64,
     },
-    /// MemberList: lists the members. The [response](super::Reply::names) has their names, such as `n1`, except in
-    /// histories of earlier releases.
+    /// MemberList: lists the members. The [response](super::Reply::names) has their names, such as `n1`. Histories that
+    /// earlier releases wrote do not have the names.
     MemberList {
         /// Whether to read the member's local state, without a ReadIndex.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -305,7 +306,7 @@ pub enum Op {
         /// The v2 request.
         ask: V2Ask,
     },
-    /// Put with the less common options.
+    /// Put with the options `ignore_value` and `ignore_lease`.
     PutWith {
         /// Key to write.
         key: Text,
@@ -322,7 +323,7 @@ pub enum Op {
         #[serde(default)]
         options: PutOptions,
     },
-    /// Range with the less common options.
+    /// Range with revision filters, sorting or `keys_only`.
     GetWith {
         /// First key of the range.
         key: Text,
@@ -342,7 +343,7 @@ pub enum Op {
         #[serde(default)]
         options: Box<GetOptions>,
     },
-    /// Watch with the less common options.
+    /// Watch with event filters, previous values, progress notifications or a second watch on the same stream.
     WatchWith {
         /// First key of the range.
         key: Text,
@@ -363,8 +364,8 @@ pub enum Op {
         /// Name of the election.
         name: Text,
     },
-    /// Observe: follows an election. The [response](super::Reply::kvs) lists every leader and every value that it
-    /// proclaims.
+    /// Observe: follows an election. The [response](super::Reply::kvs) lists each successive leader's key, with every
+    /// value that the leader proclaimed.
     Observe {
         /// Name of the election.
         name: Text,
@@ -376,7 +377,8 @@ pub enum Op {
     Status {},
     /// Snapshot: downloads a complete backup. The response holds the backup's revision.
     Snapshot {},
-    /// A health check. The [response](super::Reply::names) is [`HealthProbe::HEALTHY`] or empty.
+    /// A health check. The response's [`names`](super::Reply::names) holds [`HealthProbe::HEALTHY`] if the member is
+    /// healthy, and is empty otherwise.
     Health {
         /// Health endpoint to query.
         probe: HealthProbe,
@@ -399,7 +401,7 @@ pub enum HealthProbe {
 }
 
 impl HealthProbe {
-    /// The single name in the response of a member that reports itself healthy.
+    /// The string that a health check's response holds in `names` if the member reports itself healthy.
     pub const HEALTHY: &str = "healthy";
 }
 
@@ -427,8 +429,8 @@ impl Op {
         }
     }
 
-    /// Returns whether the operation uses a less common option, or a comparison of leases, of a range, or with a
-    /// relation other than equality.
+    /// Returns whether the operation uses a less common feature: the options of `PutWith`, `GetWith` or `WatchWith`, or
+    /// a transaction comparison that tests a lease, covers a key range or is not an equality.
     pub fn has_options(&self) -> bool {
         match self {
             Op::PutWith { .. } | Op::GetWith { .. } | Op::WatchWith { .. } => true,
@@ -445,8 +447,9 @@ impl Op {
         }
     }
 
-    /// Returns the key-value operation with which a member starts a lock or election call. That operation creates,
-    /// updates or deletes the caller's key in the queue. Returns `None` for all other calls.
+    /// Returns the key-value operation that a member executes first for a lock or election call. That operation
+    /// creates, updates or deletes the key that marks the caller's place in the queue. Returns `None` for all other
+    /// calls.
     pub fn place(&self) -> Option<Op> {
         let (Op::Lock { name, lease }
         | Op::Unlock { name, lease }
@@ -505,7 +508,8 @@ impl Op {
         })
     }
 
-    /// Returns whether this is a cluster or maintenance call that has no log entry of its own.
+    /// Returns whether this is a cluster or maintenance call that writes no raft log entry, such as MemberList or
+    /// Defragment.
     pub fn is_maintenance(&self) -> bool {
         matches!(
             self,
@@ -532,8 +536,8 @@ impl Op {
         )
     }
 
-    /// Returns whether a member serves the call from its local state, which may be stale, without a ReadIndex. This
-    /// includes watches and transactions that only compare.
+    /// Returns whether a member serves the call from its local, possibly stale state, without a ReadIndex. Besides
+    /// serializable reads, this includes watches and transactions that have comparisons but no operations.
     pub fn is_local(&self) -> bool {
         let is_local_get = |op: &Op| {
             matches!(
@@ -562,7 +566,8 @@ impl Op {
     }
 }
 
-/// Returns the key that represents a lease in the queue of the lock or election `name`.
+/// Returns the key that marks the place of `lease` in the queue of the lock or election `name`: the name, a slash and
+/// the lease id in hex.
 pub fn place_key(name: &str, lease: i64) -> String {
     format!("{name}/{lease:x}")
 }

@@ -44,8 +44,10 @@ pub struct GetOptions {
 }
 
 impl GetOptions {
-    /// Builds the [names](super::Reply::names) of a range response: the lease of each pair, then `more` if the limit
-    /// truncated the result. Leases are omitted for a read at a past `revision`, because the model does not keep them.
+    /// Builds the [`names`](super::Reply::names) field of a range response. It lists the lease of each returned key,
+    /// followed by the string `more` if the limit truncated the result.
+    ///
+    /// The leases are omitted for a read at a past `revision`, because the checker's model does not keep past leases.
     pub fn names(revision: i64, leases: impl Iterator<Item = i64>, more: bool) -> Vec<Text> {
         let leases = leases.filter(|_| revision == 0);
         let leases = leases.map(|lease| format!("lease {lease}").into());
@@ -80,18 +82,20 @@ pub struct WatchOptions {
     /// Whether to filter out delete events.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub no_delete: bool,
-    /// Whether to request previous pairs. The [response](super::Reply::kvs) has one per event, which is empty if the
-    /// key did not exist.
+    /// Whether to request each key's previous value. The [response](super::Reply::kvs) then has one key-value pair per
+    /// event. The pair is empty if the key did not exist before the event.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub prev_kv: bool,
-    /// Whether to request progress notifications. Each is recorded as a [response](super::Reply::responses) with its
-    /// revision and the number of events before it.
+    /// Whether to request progress notifications. Each notification is recorded as a nested
+    /// [response](super::Reply::responses) that holds its revision and the number of events received before it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub progress: bool,
-    /// Whether to open an identical watch on the same stream before this one, and cancel it halfway.
+    /// Whether the client first opens a second, identical watch on the same stream. It cancels that extra watch halfway
+    /// through the listening time.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub twin: bool,
-    /// Whether to open an identical watch on the same stream after this one, and cancel it halfway.
+    /// Whether the client opens a second, identical watch on the same stream after the main one. It cancels that extra
+    /// watch halfway through the listening time.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub twin_behind: bool,
 }

@@ -22,7 +22,7 @@ pub enum V2Ask {
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         quorum: bool,
     },
-    /// Waits for the next change of a key, until the step times out.
+    /// Waits for the next change of a key, or until the call times out.
     Watch {
         /// Key to watch.
         key: Text,
@@ -33,7 +33,8 @@ pub enum V2Ask {
         name: Text,
         /// Id that stands for the password.
         password: Text,
-        /// Roles of the new user. Empty for a password change, and for `root`, which has its own role.
+        /// Roles of the new user. Empty for a password change. Also empty for the user `root`, which always has the
+        /// role `root`.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         roles: Vec<Text>,
     },

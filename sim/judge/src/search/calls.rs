@@ -1,5 +1,5 @@
-//! Extracts the calls of a history as the clients saw them: send time, end time and response. Member records are not
-//! read.
+//! Extracts the calls of a history as the clients saw them: send time, end time and response. Events that members
+//! recorded are not read.
 
 use crate::inconclusive_errors::is_inconclusive;
 use crate::model::Refusal;
@@ -7,7 +7,7 @@ use crate::record::{History, Op, Outcome, Reply, TokenRules, What};
 use crate::words;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// End event index of a call that never returned. It is later than every event.
+/// Stand-in for the index of the return event of a call that never returned. It is greater than every real event index.
 pub(super) const NEVER: usize = usize::MAX;
 
 /// Result of a call, as the search interprets it.
@@ -30,7 +30,7 @@ pub(super) struct ObservedCall<'h> {
     pub(super) number: u64,
     pub(super) client: &'h str,
     pub(super) member: u64,
-    /// Number of the login whose token was presented.
+    /// Call number of the login that issued the token which this call presents, if any.
     pub(super) token: Option<u64>,
     /// User of the presented token, or empty without a token.
     pub(super) user: &'h str,
@@ -42,11 +42,13 @@ pub(super) struct ObservedCall<'h> {
     pub(super) ended: usize,
     pub(super) ended_us: u64,
     pub(super) result: CallResult<'h>,
-    /// Whether the token rules allow the call's token to have expired or been evicted.
+    /// Whether the call's token may have expired or been evicted by now, given the configured token lifetime and
+    /// per-user limit.
     pub(super) token_may_have_expired: bool,
     /// For a login: whether any call presents its token.
     pub(super) token_is_used: bool,
-    /// Whether this serializable read must be placed in the order like a linearizable call.
+    /// Whether this serializable read is included in the linearization search. Normally, such reads are left out and
+    /// checked afterwards.
     pub(super) is_placed_read: bool,
 }
 
@@ -64,7 +66,7 @@ pub(super) struct UnsupportedCall {
 /// - a rejection that the model does not know;
 /// - a call that involves leases, because clients do not see a lease expire and delete its keys;
 /// - a call that depends on past revisions, if automatic compaction is enabled;
-/// - a watch, whose response spans many states;
+/// - a watch, whose events come from many revisions;
 /// - a call that reports one member's state or has less common options;
 /// - a call authenticated by a certificate, or one that yields a JWT, which carries its own expiry.
 pub(super) fn read(history: &History) -> Result<Vec<ObservedCall<'_>>, UnsupportedCall> {
@@ -139,8 +141,8 @@ pub(super) fn read(history: &History) -> Result<Vec<ObservedCall<'_>>, Unsupport
     Ok(calls)
 }
 
-/// Rejects a call whose response depends on more than the order of calls. `auto_compacts` is whether automatic compaction is
-/// enabled.
+/// Returns an error for a call whose response depends on more than the order of the calls, such as a lease call.
+/// `auto_compacts` is whether automatic compaction is enabled.
 fn ensure_supported(
     number: u64,
     client: &str,
@@ -181,7 +183,7 @@ fn depends_on_compaction(op: &Op) -> bool {
     }
 }
 
-/// Returns the calls as if only the responses of those in `set` had been received. Every other call gets an unknown
+/// Returns a copy of `calls` in which only the calls in `set` keep their responses. Every other call gets an unknown
 /// outcome: it may have taken effect at any time after it was sent, or never.
 pub(super) fn with_answers_of<'h>(
     calls: &[ObservedCall<'h>],
@@ -240,11 +242,11 @@ fn classify_outcome<'h>(
     })
 }
 
-/// Marks the calls whose token may have expired or been evicted without an auth change.
+/// Sets `token_may_have_expired` on each call whose token may have expired or been evicted.
 ///
-/// A use refreshes a token only after its member reports the use, which clients cannot see. A token's age is therefore
-/// counted from its login, and all logins of the user count towards the per-user limit. This accepts some wrong
-/// rejections but never reports a correct one.
+/// Using a token refreshes it, but clients cannot see when the refresh takes effect. A token's age is therefore counted
+/// from its login, and all logins of the user count towards the per-user limit. As a result, the search may miss a
+/// wrongly rejected token, but it never reports a correct rejection as a violation.
 fn mark_expirable_tokens(calls: &mut [ObservedCall<'_>], rules: TokenRules) {
     let slack = rules.ttl_ms.saturating_mul(rules.drift_ppm) / 1000; // Microseconds.
     let lifetime_us = rules.ttl_ms.saturating_mul(1000).saturating_sub(slack);
@@ -270,7 +272,8 @@ fn mark_expirable_tokens(calls: &mut [ObservedCall<'_>], rules: TokenRules) {
 }
 
 impl ObservedCall<'_> {
-    /// Returns whether the call is served from a member's possibly stale state and is left out of the order.
+    /// Returns whether the call is a read of a member's possibly stale local state that is left out of the
+    /// linearization search.
     pub(super) fn is_local(&self) -> bool {
         self.op.is_local() && !self.is_placed_read
     }
@@ -280,19 +283,20 @@ impl ObservedCall<'_> {
         matches!(self.result, CallResult::Done(_) | CallResult::Refused(_))
     }
 
-    /// Returns the event after which the call may be placed. A serializable read may show any state since the start of
-    /// the run.
+    /// Returns the index of the history event after which the call may take effect. This is normally its invoke event.
+    /// For a serializable read in the search it is 0, because such a read may return any state since the start of the
+    /// run.
     pub(super) fn earliest(&self) -> usize {
         if self.is_placed_read { 0 } else { self.sent }
     }
 
-    /// Returns whether the same member answered `other` before this call was sent, and had therefore applied the state
-    /// that `other` shows.
+    /// Returns whether this call's member answered `other` before this call was sent. If so, this call must see a state
+    /// at least as new as the one that `other` saw.
     pub(super) fn comes_after(&self, other: &ObservedCall<'_>) -> bool {
         other.member == self.member && other.is_answered() && other.ended < self.sent
     }
 
-    /// Returns whether the call leaves every state unchanged.
+    /// Returns whether the call is read-only.
     pub(super) fn only_reads(&self) -> bool {
         only_reads(self.op)
     }

@@ -1,5 +1,5 @@
-//! Explains why a history has no valid order: a small set of conflicting calls, how far they can be ordered, and why
-//! the next call is wrong. [`minimise`](super::minimise) selects the calls.
+//! Explains why a history is not linearizable. The explanation has a small set of conflicting calls, the longest valid
+//! order of them, and the reason why the next call cannot follow. [`minimise`](super::minimise) selects the calls.
 
 use super::calls::{CallResult, NEVER, ObservedCall};
 use super::minimise::{self, MinimisedSet, Refutation, SetMinimiser};
@@ -16,23 +16,26 @@ use std::collections::BTreeSet;
 /// Explanation of why no order of the calls explains the responses.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Explanation {
-    /// The violated property: `LIN`, or a more specific one if the calls identify it.
+    /// Id of the violated property: `LIN` for linearizability in general, or a more specific id such as `P2` if the
+    /// calls show which rule was broken.
     pub property: &'static str,
     /// One sentence that states what happened and what was expected.
     pub sentence: String,
-    /// Numbers of the calls whose responses no order explains, regardless of all other responses.
+    /// Call numbers of the counterexample: calls whose responses contradict each other, whatever the other calls
+    /// returned.
     pub calls: Vec<u64>,
-    /// Whether `calls` is minimal: dropping any one response allows a valid order. If false, the minimisation ran out
-    /// of budget.
+    /// Whether `calls` is minimal, meaning that a valid order exists if any one of their responses is ignored. If
+    /// false, the minimisation reached its step limit.
     pub is_minimal: bool,
-    /// Lines that list the calls and show how far they can be ordered.
+    /// Lines of text that list the conflicting calls, their longest valid order, and the call that cannot follow.
     pub lines: Vec<String>,
 }
 
 /// Maximum number of calls listed in an explanation, one per line.
 const LISTED_MAX: usize = 40;
 
-/// Budget of the search for the longest valid prefix of an order of all calls.
+/// Step and state limits for finding the longest valid partial linearization of the whole history, which an explanation
+/// uses to show the expected state.
 const PREFIX_BUDGET: Budget = Budget {
     steps: 300_000,
     states: 100_000,
@@ -41,7 +44,7 @@ const PREFIX_BUDGET: Budget = Budget {
 /// Fallback explanation for when no single call can be identified as wrong.
 const GENERIC_EXPLANATION: &str = "the calls' times and responses contradict each other";
 
-/// Builds the explanation for a proof that no valid order exists.
+/// Builds a readable explanation, with a minimised counterexample, from a proof that the history is not linearizable.
 pub(super) fn explain<'h>(
     calls: &[ObservedCall<'h>],
     rules: TokenRules,
@@ -153,17 +156,17 @@ fn diagnose_failed_search(
     (property, what, lines)
 }
 
-/// The longest valid prefix of an order of all calls.
+/// The longest valid partial linearization of the whole history, with the call that cannot follow it.
 struct OrderPrefix {
     last: Option<usize>,
-    /// State after the prefix.
+    /// Model state after the last call of the partial linearization.
     state: SearchState,
-    /// The call of the counterexample that should come next.
+    /// Index of the counterexample's call that is due next but cannot be added to the partial linearization.
     next: usize,
 }
 
-/// Finds the longest valid prefix of an order of all calls. Returns `None` if the prefix contains all calls in `shown`,
-/// or if the responses contradict each other even without a search.
+/// Finds the longest valid partial linearization of the whole history. Returns `None` if it contains all calls in
+/// `shown`, or if the responses contradict each other so directly that no search is run.
 fn longest_prefix(calls: &[ObservedCall<'_>], shown: &BTreeSet<usize>) -> Option<OrderPrefix> {
     let constraints = OrderConstraints::new(calls, |_| true).ok()?;
     let whole = OrderProblem::new(&constraints, SearchScope::Whole);

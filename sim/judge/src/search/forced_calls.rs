@@ -1,7 +1,9 @@
-//! Finds auth changes of unknown outcome that must have taken effect, and the event by which they did.
+//! Finds auth changes whose outcome is unknown but which must have taken effect, and the latest history event by which
+//! each did.
 //!
-//! Each relevant slice is searched without the change. If the slice then has no valid order, the change is required.
-//! This leaves fewer optional calls, whose choices are the main cost of the search.
+//! For each change, the auth slices that it affects (the calls that concern one user or role) are searched without it.
+//! If a slice then has no valid order, the change must have taken effect. This leaves fewer calls that may or may not
+//! have taken effect, which are the main cost of the search.
 
 use super::order::{OrderResult, OrderSearch};
 use super::problem::{ForcedCalls, OrderConstraints, OrderProblem};
@@ -9,14 +11,15 @@ use super::slice::AuthSlice;
 use super::state::SearchScope;
 use crate::linearizability::Budget;
 
-/// Budget of one trial search. A trial that exceeds it proves nothing.
+/// Step limit of one search that tests whether an auth change can be left out. A search that exceeds it proves nothing.
 const TRIAL_BUDGET: Budget = Budget {
     steps: 5_000,
     states: usize::MAX,
 };
 
 impl ForcedCalls {
-    /// Tests for every optional auth change whether some slice requires it.
+    /// Finds the auth changes of unknown outcome that must have taken effect, because the calls of some user or role
+    /// have no valid order without them.
     pub(super) fn find<'h>(
         constraints: &OrderConstraints<'_, 'h>,
         slices: &[AuthSlice<'h>],
@@ -39,8 +42,8 @@ impl ForcedCalls {
         forced
     }
 
-    /// Returns the event before which the call `id` must take effect for the slice to have an order, or `None` if the
-    /// call is not needed.
+    /// Returns the index of the history event before which the call `id` must take effect for the calls in `part` to
+    /// have a valid order. Returns `None` if they can be ordered without that call.
     fn needed_by(&mut self, mut part: OrderProblem<'_, '_, '_>, id: usize) -> Option<usize> {
         let mut without = vec![id];
         for other in &part.optional {

@@ -1,4 +1,4 @@
-//! Checks serializable reads against an order that the search found.
+//! Checks serializable reads against a linearization that the search found for the other calls.
 //!
 //! Each read must show a state that the order reaches before the read returns, and no member may go back to a state
 //! older than one it has already served. A read that does not fit proves no violation, because another order might
@@ -10,16 +10,16 @@ use super::state::{SearchScope, SearchState, StepResult};
 use crate::linearizability::Budget;
 use std::collections::BTreeMap;
 
-/// Number of unexplained reads that are added to the search one at a time. After that, all remaining reads are added at
-/// once.
+/// Number of unexplained serializable reads that are added to the linearization search one at a time. After that, all
+/// remaining serializable reads are added at once.
 const SINGLE_MAX: usize = 8;
 
-/// Returns the first serializable read that `order` does not explain, unless another order is found that explains all
-/// reads.
+/// Returns the first serializable read whose response the linearization `order` does not explain. Returns `None` if
+/// there is none, or if another linearization is found that explains all reads.
 ///
 /// Concurrent calls can be ordered either way, and a read can reveal which came first. An unexplained read is therefore
-/// added to the search, which then runs again. The read may be placed anywhere before its return and after the calls
-/// that its member had already answered.
+/// added to the search, which then runs again. The read may take effect at any point before it returns, but only after
+/// the calls that its member had already answered.
 pub(super) fn find_unexplained_read(
     calls: &mut [ObservedCall<'_>],
     order: &[usize],
@@ -44,12 +44,12 @@ pub(super) fn find_unexplained_read(
     Some(first)
 }
 
-/// A call that a member answered: the index of its return event, and the number of ordered calls whose effects it
-/// showed.
+/// An answered call, as a pair: the index of its return event in the history, and the length of the prefix of the
+/// linearization that its member must have applied by then.
 type AnsweredAt = (usize, usize);
 
-/// Returns the first serializable read that matches no state of the order, or is placed before a state that its member
-/// had already served.
+/// Returns the first serializable read whose response matches no state along the linearization `order`, or only a state
+/// older than one that its member had already served.
 fn first_mismatch(calls: &[ObservedCall<'_>], order: &[usize]) -> Option<usize> {
     let mut states = vec![SearchState::default()];
     for id in order {

@@ -1,8 +1,8 @@
-//! Minimises a set of calls that has no valid order.
+//! Minimises a counterexample: a set of calls that has no valid order (linearization).
 //!
 //! A call is removed by treating its outcome as unknown: it may have taken effect at any time after it was sent, or
-//! never. This only makes an order easier to find, so if there is still none, the remaining calls contradict each
-//! other. Nothing from the original proof is reused, because conclusions from a response are invalid once it is
+//! never. This can only make an order easier to find. If there is still no order, the remaining calls contradict each
+//! other. Each trial starts from scratch, because anything inferred from a response is invalid once that response is
 //! dropped.
 //!
 //! Calls are removed for as long as the rest provably has no order. Finally, each remaining call is removed on its own.
@@ -18,63 +18,65 @@ use crate::linearizability::Budget;
 use crate::record::{Op, TokenRules};
 use std::collections::BTreeSet;
 
-/// Number of inconclusive trial searches that would use up the whole budget.
+/// Divisor of the step budget: one trial search during minimisation may use at most the total divided by this number.
 const TRIALS_PER_BUDGET: u64 = 20;
 
-/// Maximum number of steps of one trial search. A contradiction among a few responses is either found quickly or not
-/// worth the time.
+/// Maximum number of steps of one trial search during minimisation. A contradiction among a few responses is either
+/// found quickly or not worth the time.
 const TRIAL_STEPS_MAX: u64 = 300_000;
 
-/// Evidence that a set of calls has no valid order.
+/// The way in which a set of calls was shown to have no valid order.
 #[derive(Clone, Debug)]
 pub(super) enum Refutation {
-    /// The responses contradict each other without a search.
+    /// The responses contradict each other directly, so no search was needed.
     Contradiction(Contradiction),
-    /// A single search found no order.
+    /// One exhaustive search found no valid order of the calls.
     Search {
-        /// The longest valid prefix of an order.
+        /// Indices of the calls in the longest valid partial order that the search reached.
         deepest: Vec<usize>,
     },
-    /// The proof needed more than a single search, so the longest valid prefix is unknown.
+    /// The calls are known to have no valid order, but no single search showed it, so there is no longest partial order
+    /// to report.
     Proved,
 }
 
 /// A minimised set of calls that has no valid order.
 #[derive(Debug)]
 pub(super) struct MinimisedSet {
-    /// The calls whose responses are kept.
+    /// Indices of the calls in the counterexample. The responses of all other calls are ignored.
     pub(super) set: BTreeSet<usize>,
-    /// Whether a valid order was found after dropping the response of any single call.
+    /// Whether the counterexample is minimal: ignoring the response of any one of its calls makes a valid order
+    /// possible.
     pub(super) is_minimal: bool,
-    /// Logins that issued the tokens of the calls in the set. The proof does not need their responses, but a reader
-    /// needs them to understand a wrong decision about a token.
+    /// Logins that issued the tokens of the counterexample's calls. The contradiction does not depend on these logins,
+    /// but they help a person to understand why a token was wrongly accepted or rejected.
     pub(super) logins: BTreeSet<usize>,
-    /// Evidence that the set, together with the logins, has no order.
+    /// The way in which the counterexample's calls, together with their logins, were shown to have no valid order.
     pub(super) refutation: Refutation,
 }
 
-/// State of the minimisation of a set of calls.
+/// Shrinks a set of calls that has no valid order to a small counterexample.
 pub(super) struct SetMinimiser<'c, 's, 'h> {
     calls: &'c [ObservedCall<'h>],
     rules: TokenRules,
     scope: SearchScope<'s, 'h>,
     budget: Budget,
-    /// Remaining steps for all trial searches. `trial_steps` is the limit for a single trial.
+    /// Number of search steps that remain for all further trials of the minimisation.
     steps_left: u64,
     trial_steps: u64,
-    /// Evidence for the last set that was shown to have no order.
+    /// The way in which the latest candidate counterexample was shown to have no valid order.
     refutation: Refutation,
 }
 
-/// Result of a trial search over a subset of the responses.
+/// Result of searching for a valid order when only a subset of the responses is kept.
 enum SubsetResult {
     Order,
     NoOrder(Refutation),
     OverBudget,
 }
 
-/// Searches for a slice that has no order, given that the whole history has none. A slice is faster to search and has
-/// fewer calls.
+/// Looks for an auth slice (the calls that concern one user or role) that has no valid order, in a history that is
+/// known to have none. A slice is a better start for minimisation, because it has fewer calls.
 pub(super) fn find_slice_without_order<'h>(
     calls: &[ObservedCall<'h>],
     budget: Budget,
@@ -123,7 +125,7 @@ impl<'c, 's, 'h> SetMinimiser<'c, 's, 'h> {
         }
     }
 
-    /// Minimises the set as far as the budget allows.
+    /// Minimises the counterexample as far as the step budget allows.
     pub(super) fn run(mut self) -> MinimisedSet {
         let mut set = self.answered();
         let starting_sets = [self.suspects(), set.clone()];
@@ -164,7 +166,8 @@ impl<'c, 's, 'h> SetMinimiser<'c, 's, 'h> {
         (0..self.calls.len()).filter(is_informative).collect()
     }
 
-    /// Returns the answered calls on which the proof probably depends.
+    /// Returns the answered calls that are probably involved in the contradiction. Minimisation tries to start from
+    /// these.
     fn suspects(&self) -> BTreeSet<usize> {
         let answered = self.answered();
         let is_suspect = |id: &usize| match (&self.refutation, self.scope) {
@@ -181,7 +184,8 @@ impl<'c, 's, 'h> SetMinimiser<'c, 's, 'h> {
         answered.into_iter().filter(is_suspect).collect()
     }
 
-    /// Removes ever smaller chunks, down to single calls, while the set still has no valid order.
+    /// Removes chunks of calls from `set` as long as the rest still has no valid order. The chunk size is halved in
+    /// each round, down to single calls.
     fn remove_chunks(&mut self, mut set: BTreeSet<usize>) -> BTreeSet<usize> {
         let mut size = set.len().div_ceil(2);
         loop {
@@ -205,8 +209,9 @@ impl<'c, 's, 'h> SetMinimiser<'c, 's, 'h> {
 
     /// Tries to remove each call on its own. Also returns whether every remaining call was shown to be necessary.
     ///
-    /// One round is enough, because a set that has an order still has one with fewer responses. The trials search the
-    /// whole history, because an order for a slice does not imply an order for the whole.
+    /// One round is enough: a call that is necessary now stays necessary when other responses are dropped. Each trial
+    /// searches the whole history, because a valid order for the calls of one user or role does not imply one for all
+    /// calls.
     fn remove_single_calls(&mut self, mut set: BTreeSet<usize>) -> (BTreeSet<usize>, bool) {
         let mut is_minimal = true;
         for id in set.clone() {
@@ -226,7 +231,8 @@ impl<'c, 's, 'h> SetMinimiser<'c, 's, 'h> {
         (set, is_minimal)
     }
 
-    /// Returns the login that issued a call's token, if the scope covers the token's user.
+    /// Returns the index of the login that issued the token of the call `id`. Returns `None` if there is none, or if
+    /// the search is limited to the calls of another user or of a role.
     fn login_of(&self, id: usize) -> Option<usize> {
         let call = &self.calls[id];
         let knows = match self.scope {
@@ -240,7 +246,7 @@ impl<'c, 's, 'h> SetMinimiser<'c, 's, 'h> {
         self.calls.iter().position(is_issuer)
     }
 
-    /// Returns the shortest prefix of the set, by return time, that has no valid order.
+    /// Sorts the calls in `set` by return time, and returns the shortest prefix that still has no valid order.
     fn shortest_failing_prefix(&mut self, set: BTreeSet<usize>) -> BTreeSet<usize> {
         let mut ends: Vec<usize> = set.iter().map(|id| self.calls[*id].ended).collect();
         ends.sort_unstable();
@@ -275,7 +281,8 @@ impl<'c, 's, 'h> SetMinimiser<'c, 's, 'h> {
         }
     }
 
-    /// Returns whether the full solver, which also uses slices, finds an order for the responses in `set`.
+    /// Returns whether `solve` finds a valid order for the responses in `set`. It is slower than one trial search, but
+    /// decides more cases.
     fn has_order(&mut self, set: &BTreeSet<usize>) -> bool {
         let budget = self.trial_budget();
         self.steps_left = self.steps_left.saturating_sub(budget.steps);

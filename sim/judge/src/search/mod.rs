@@ -1,12 +1,13 @@
-//! Searches for an order of a history's calls that explains all responses, using only the clients' observations.
+//! Searches for a linearization of a history: an order of its calls that explains all responses. Only the clients'
+//! observations are used.
 //!
-//! The search reads neither the log nor any member's records. It is the only check for histories without such records,
-//! and a cross-check for the others.
+//! The search reads neither the raft log nor the events that members recorded. It is the only check for histories
+//! without such events, and a cross-check for all other histories.
 //!
 //! Stages:
 //! - [`calls`] extracts the calls and their responses.
-//! - [`problem`] determines which calls must be placed and between which events, using [`facts`] about keys.
-//! - [`mod@slice`] selects the calls that concern one user or role, where contradictions show soonest.
+//! - [`problem`] determines which calls must be in the order and between which events, using [`facts`] about keys.
+//! - [`mod@slice`] splits off auth slices: the calls that concern one user or role. Contradictions show soonest there.
 //! - [`forced_calls`] uses those slices to find calls of unknown outcome that must have taken effect.
 //! - [`order`] runs one search, and [`mod@solve`] restarts it with the candidates in different orders.
 //! - [`state`] decides whether a response is correct in a given state.
@@ -44,30 +45,30 @@ use solve::{SolveResult, solve};
 
 pub use crate::deprecated::search_aliases::*;
 
-/// Result of searching a history for a valid order of its calls.
+/// Result of searching for a linearization of a history: an order of its calls that explains all responses.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SearchOutcome {
-    /// An order explains every response.
+    /// The search found an order of the calls that explains every response.
     Ordered,
-    /// The order that was found explains every response except that of a serializable read. Another order might explain
-    /// it.
+    /// The search found an order of the calls that explains every response except that of one serializable read. This
+    /// is inconclusive, because another order might explain the read.
     Misfit {
-        /// Number of the unexplained read.
+        /// Call number of the serializable read whose response is not explained.
         call: u64,
         /// One-sentence description of the problem.
         sentence: String,
     },
-    /// No order explains all responses.
+    /// No order of the calls explains all responses, so the history is not linearizable.
     Impossible(Explanation),
-    /// The budget ran out before the search finished.
+    /// The search reached its limit on steps or states without a result.
     Open {
-        /// Largest number of required calls that could be ordered.
+        /// Largest number of calls that the search managed to put in a valid order, out of `required`.
         ordered: usize,
-        /// Number of calls that had to be ordered.
+        /// Number of calls that a complete linearization must contain.
         required: usize,
     },
-    /// The history has a call that the search does not support: its error is unknown to the model, or its result
-    /// depends on more than client calls.
+    /// The history has a call that the search does not support. Either the model does not know the call's error, or the
+    /// call's result depends on something that clients cannot see, such as a lease expiry.
     Unreadable {
         /// Number of the unsupported call.
         call: u64,

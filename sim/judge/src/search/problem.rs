@@ -1,8 +1,10 @@
-//! Defines the ordering problem: which calls are required, which are optional, and between which events each must be
-//! placed.
+//! Defines the input of the linearization search. *Required* calls must be in the order, because they were answered or
+//! are known to have taken effect. *Optional* calls have an unknown outcome and may be left out. Each call must take
+//! effect between two events of the history.
 //!
 //! The key-value revision in a response orders its call relative to all other calls that report a revision. This
-//! narrows the calls' intervals, and often proves without a search that no order exists.
+//! narrows the time interval in which each call can take effect, and often proves without a search that no order
+//! exists.
 
 use super::calls::{CallResult, NEVER, ObservedCall};
 use super::facts::{KeyFacts, RevisionPosition, UnwrittenPair};
@@ -14,48 +16,52 @@ use std::collections::{BTreeMap, BTreeSet};
 #[derive(Debug)]
 pub(super) struct OrderConstraints<'c, 'h> {
     pub(super) calls: &'c [ObservedCall<'h>],
-    /// Calls that must be placed, in the order in which they were sent.
+    /// Calls that must be in the linearization, because they were answered or are known to have taken effect. Sorted by
+    /// send time.
     required: Vec<usize>,
-    /// Calls that may be placed or left out, in the order in which they were sent.
+    /// Calls of unknown outcome, which the linearization may include or leave out. Sorted by send time.
     optional: Vec<usize>,
-    /// For each call, the event after which it may be placed.
+    /// For each call, the index of the history event after which it may take effect.
     sent: Vec<usize>,
-    /// For each call, the event before which it must be placed.
+    /// For each call, the index of the history event before which it must take effect.
     ended: Vec<usize>,
-    /// For each required call, its position among the key-value revisions, if known.
+    /// For each call, the key-value revision at which it executed and whether it created the next one, if that is
+    /// known.
     positions: Vec<Option<RevisionPosition>>,
     facts: KeyFacts<'h>,
-    /// For each call, whether it must have taken effect although its outcome is unknown.
+    /// For each call, whether it is known to have taken effect although its client got no response.
     certain: Vec<bool>,
-    /// For each serializable read that is part of the search, the required calls that must precede it.
+    /// For each serializable read that is part of the search, the calls that must precede it because its member had
+    /// already answered them.
     predecessors: BTreeMap<usize, Vec<usize>>,
 }
 
-/// The calls that one search must order: the whole history or a slice of it.
+/// Input of one linearization search: the calls of the whole history, or only those that concern one user or role.
 #[derive(Debug)]
 pub(super) struct OrderProblem<'g, 'c, 'h> {
     pub(super) constraints: &'g OrderConstraints<'c, 'h>,
     pub(super) scope: SearchScope<'g, 'h>,
-    /// Calls that must be placed, sorted by their earliest possible position.
+    /// Calls that must be in the linearization, sorted by the earliest time at which they can take effect.
     pub(super) required: Vec<usize>,
-    /// Calls that may be placed or left out, in the order in which they were sent.
+    /// Calls of unknown outcome, which the linearization may include or leave out. Sorted by send time.
     pub(super) optional: Vec<usize>,
-    /// For each optional call, the previous optional call with the same token and operation, if any.
+    /// For each call of unknown outcome, the previous such call with the same token and operation, if any. The two are
+    /// interchangeable, so the search tries them in one order only.
     pub(super) twin: Vec<Option<usize>>,
 }
 
-/// Conclusions about auth changes of unknown outcome.
+/// Auth changes whose clients got no response, but for which other responses prove whether they took effect.
 #[derive(Debug, Default)]
 pub(super) struct ForcedCalls {
-    /// Calls that must have taken effect, each with the event before which it did.
+    /// Calls that must have taken effect, each with the index of the history event before which it did.
     pub(super) by: BTreeMap<usize, usize>,
     /// Calls that cannot have taken effect.
     pub(super) never: BTreeSet<usize>,
-    /// Number of search steps spent on these conclusions.
+    /// Number of search steps that were spent to infer these outcomes.
     pub(super) steps: u64,
 }
 
-/// A conflict that rules out every order and is found without a search.
+/// A conflict between responses that rules out every order of the calls, and is found without a search.
 #[derive(Clone, Debug)]
 pub(super) enum Contradiction {
     /// Two calls created the same revision.
@@ -71,8 +77,8 @@ pub(super) enum Contradiction {
 }
 
 impl<'c, 'h> OrderConstraints<'c, 'h> {
-    /// Derives the constraints. Answered calls for which `is_kept` holds are required. Other calls are optional if they
-    /// may have had an effect.
+    /// Derives the constraints on the order of `calls`. Answered calls for which `is_kept` returns true must be in the
+    /// linearization. Other calls may be included or left out, provided that they can have had an effect.
     ///
     /// # Errors
     /// Returns a contradiction if the responses rule out every order.
@@ -124,7 +130,8 @@ impl<'c, 'h> OrderConstraints<'c, 'h> {
         Ok(constraints)
     }
 
-    /// Makes an optional call required if a read returned a pair that only this call can have written.
+    /// Finds the calls of unknown outcome that are the only possible writer of a key-value pair that a read returned,
+    /// and marks them as having taken effect.
     fn require_observed_writes(&mut self) -> Result<(), Contradiction> {
         let pinned = self.facts.pin(self.calls, &self.optional);
         let pinned = pinned.map_err(|orphan| Contradiction::UnwrittenPair {
@@ -145,7 +152,7 @@ impl<'c, 'h> OrderConstraints<'c, 'h> {
         Ok(())
     }
 
-    /// Returns a required call whose response contains the pair.
+    /// Returns the index of a call whose response contains `orphan`, a key-value pair that no call can have written.
     fn reader_of(&self, orphan: &UnwrittenPair) -> usize {
         let shows = |id: &&usize| match self.calls[**id].result {
             CallResult::Done(reply) => reply
@@ -165,7 +172,8 @@ impl<'c, 'h> OrderConstraints<'c, 'h> {
         self.required.sort_unstable();
     }
 
-    /// Makes the forced calls required, with their deadlines, and drops the calls that cannot have taken effect.
+    /// Applies the inferred outcomes. Calls that must have taken effect become mandatory in the linearization, each
+    /// with its deadline. Calls that cannot have taken effect are dropped.
     pub(super) fn apply_forced(&mut self, forced: &ForcedCalls) {
         self.optional.retain(|id| !forced.never.contains(id));
         for (id, by) in &forced.by {
@@ -174,12 +182,13 @@ impl<'c, 'h> OrderConstraints<'c, 'h> {
         }
     }
 
-    /// Returns the event before which a call must be placed.
+    /// Returns the index of the history event before which the call `id` must take effect.
     pub(super) fn ended(&self, id: usize) -> usize {
         self.ended[id]
     }
 
-    /// Narrows the intervals of the required calls according to the order of their revisions.
+    /// Narrows the time interval in which each call can take effect, using the fact that calls take effect in the order
+    /// of their key-value revisions.
     fn narrow(&mut self) -> Result<(), Contradiction> {
         let mut ranked: Vec<(i64, bool, usize)> = Vec::new();
         for (id, at) in self.positions.iter().enumerate() {
@@ -229,7 +238,7 @@ impl<'c, 'h> OrderConstraints<'c, 'h> {
 }
 
 impl<'g, 'c, 'h> OrderProblem<'g, 'c, 'h> {
-    /// Builds the problem for the calls that `scope` covers.
+    /// Builds the search input from the calls that `scope` covers: all calls, or those of one user or role.
     pub(super) fn new(
         constraints: &'g OrderConstraints<'c, 'h>,
         scope: SearchScope<'g, 'h>,
@@ -264,13 +273,13 @@ impl<'g, 'c, 'h> OrderProblem<'g, 'c, 'h> {
         problem
     }
 
-    /// Returns whether the call must have taken effect although its outcome is unknown.
+    /// Returns whether the call is known to have taken effect although its client got no response.
     pub(super) fn is_certain(&self, id: usize) -> bool {
         self.constraints.certain[id]
     }
 
-    /// Returns the problem for the unplaced calls that were sent before the event `until`. Required calls that end
-    /// after `until` become optional.
+    /// Returns the search input for the calls that are not yet in the linearization (`placed`) and were sent before the
+    /// history event `until`. Calls that return after `until` may be left out of the order.
     pub(super) fn remainder(&self, placed: &[bool], until: usize) -> OrderProblem<'g, 'c, 'h> {
         let waiting = |ids: &[usize]| -> Vec<usize> {
             let ids = ids.iter().copied().filter(|id| !placed[*id]);
@@ -291,7 +300,7 @@ impl<'g, 'c, 'h> OrderProblem<'g, 'c, 'h> {
         }
     }
 
-    /// Returns whether the call must be placed.
+    /// Returns whether the call must be in the linearization, because it was answered or is known to have taken effect.
     pub(super) fn is_required(&self, id: usize) -> bool {
         self.required.contains(&id)
     }
@@ -301,12 +310,12 @@ impl<'g, 'c, 'h> OrderProblem<'g, 'c, 'h> {
         &self.constraints.calls[id]
     }
 
-    /// Returns the event after which a call may be placed.
+    /// Returns the index of the history event after which the call `id` may take effect.
     pub(super) fn sent(&self, id: usize) -> usize {
         self.constraints.sent[id]
     }
 
-    /// Returns the event before which a call must be placed.
+    /// Returns the index of the history event before which the call `id` must take effect.
     pub(super) fn ended(&self, id: usize) -> usize {
         self.constraints.ended[id]
     }
@@ -319,7 +328,7 @@ impl<'g, 'c, 'h> OrderProblem<'g, 'c, 'h> {
             .map_or(&[], Vec::as_slice)
     }
 
-    /// Returns a call's position among the key-value revisions, if known.
+    /// Returns the key-value revision at which the call executed and whether it created the next one, if that is known.
     pub(super) fn position(&self, id: usize) -> Option<RevisionPosition> {
         self.constraints.positions[id]
     }
@@ -350,7 +359,7 @@ fn can_matter(call: &ObservedCall<'_>) -> bool {
     }
 }
 
-/// Derives a call's position among the key-value revisions from its response.
+/// Derives from a response the key-value revision at which the call executed, and whether it created the next one.
 fn position_from_reply(op: &Op, reply: &Reply) -> Option<RevisionPosition> {
     // A login reads the state at two points, and the model does not define which of them its response header reflects.
     if matches!(op, Op::Login { .. }) || (!op.is_data() && reply.revision == 0) {

@@ -1,4 +1,4 @@
-//! Slices of a history: the calls that concern one user or one role.
+//! Auth slices of a history. A slice is the subset of the calls that concern one user or one role.
 //!
 //! A slice can be searched on its own, because the omitted calls could only add constraints. If a slice has no valid
 //! order, the whole history has none.
@@ -8,25 +8,27 @@ use crate::model::{Refusal, Span};
 use crate::record::Op;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Selects the calls that concern one user or one role. A user's slice covers every role that any call tried to grant
-/// to the user, and at most one key.
+/// Filter that selects the calls of a history that concern one user or one role. A user's filter covers at most one
+/// key, and every role that any call tried to grant to the user.
 #[derive(Clone, Debug)]
 pub(super) struct AuthSlice<'h> {
     pub(super) user: &'h str,
-    /// Key for which the user's permissions are tracked. Without a key, the slice checks only the user's tokens and
-    /// admin calls.
+    /// The one key for which the user's permissions are checked. If it is `None`, only the user's tokens and admin
+    /// calls are checked.
     pub(super) key: Option<&'h str>,
     roles: BTreeSet<&'h str>,
-    /// Whether the slice covers a single role with all its permissions, and no user.
+    /// Whether this subset of calls concerns a single role and all its permissions, instead of a user.
     is_role: bool,
 }
 
-/// Placeholder user of a role's slice. No real user can have this name.
+/// Placeholder user name for a slice of the history that concerns a role instead of a user. No real user can have this
+/// name.
 const NO_USER: &str = "\0";
 
 impl<'h> AuthSlice<'h> {
-    /// Returns all slices of a history. Each role gets one. Each caller, including the anonymous one, gets one without
-    /// a key and one for each key that it accesses.
+    /// Splits a history into slices, which are subsets of its calls. There is one slice for each role. Each caller,
+    /// including the anonymous one, has one slice for tokens and admin calls, and one for each key that the caller
+    /// accesses.
     pub(super) fn all(calls: &[ObservedCall<'h>]) -> Vec<AuthSlice<'h>> {
         let mut keys_by_user: BTreeMap<&str, BTreeSet<Option<&str>>> = BTreeMap::new();
         for call in calls {
@@ -67,12 +69,13 @@ impl<'h> AuthSlice<'h> {
         slices.collect()
     }
 
-    /// Returns the roles that the slice covers, in sorted order.
+    /// Returns the roles whose permissions this slice of the history tracks, in sorted order.
     pub(super) fn roles(&self) -> impl Iterator<Item = &'h str> {
         self.roles.iter().copied()
     }
 
-    /// Returns whether the operation can change the state that the slice tracks.
+    /// Returns whether the operation can change the auth state that this slice of the history tracks for its user or
+    /// role.
     pub(super) fn is_affected_by(&self, op: &Op) -> bool {
         match op {
             Op::AuthEnable {} | Op::AuthDisable {} => true,
@@ -96,7 +99,8 @@ impl<'h> AuthSlice<'h> {
         }
     }
 
-    /// Returns whether a permission for this range is relevant to the slice.
+    /// Returns whether a permission on this key range matters to the user or role that this slice of the history
+    /// tracks.
     fn covers_range(&self, key: &str, range_end: &str) -> bool {
         self.is_role
             || self
@@ -104,17 +108,18 @@ impl<'h> AuthSlice<'h> {
                 .is_some_and(|own| Span::new(key, range_end).contains(own))
     }
 
-    /// Returns whether the slice tracks all permissions that the operation needs.
+    /// Returns whether this slice of the history (one user or role) tracks all permissions that the operation needs.
     pub(super) fn tracks_permissions(&self, op: &Op) -> bool {
         !op.is_data() || (self.key.is_some() && key_of(op) == self.key)
     }
 
-    /// Returns whether the operation is a login of the slice's user.
+    /// Returns whether the operation is a login of the user whom this slice of the history tracks.
     pub(super) fn is_login(&self, op: &Op) -> bool {
         matches!(op, Op::Login { user, .. } if user == self.user)
     }
 
-    /// Returns whether the slice tracks all state on which the operation's preconditions depend.
+    /// Returns whether this slice of the history (one user or role) tracks all state on which the operation's
+    /// preconditions depend.
     pub(super) fn tracks_preconditions(&self, op: &Op) -> bool {
         match op {
             Op::AuthEnable {} => false, // Its preconditions concern the root user.
@@ -126,13 +131,14 @@ impl<'h> AuthSlice<'h> {
         }
     }
 
-    /// Returns whether the slice tracks the call's caller.
+    /// Returns whether the call is anonymous or made by the user whom this slice of the history tracks. Always false
+    /// for the slice of a role.
     pub(super) fn tracks_caller(&self, call: &ObservedCall<'_>) -> bool {
         !self.is_role && (call.token.is_none() || call.user == self.user)
     }
 
-    /// Returns whether the call belongs to the slice. `happened` means that the call is known to have taken effect
-    /// although its outcome is unknown.
+    /// Returns whether the call belongs to this slice of the history (one user or role). `happened` means that the call
+    /// is known to have taken effect although its client got no response.
     pub(super) fn includes(&self, call: &ObservedCall<'_>, happened: bool) -> bool {
         match call.result {
             CallResult::NoEffect => false,

@@ -1,5 +1,5 @@
-//! Search strategy: a short search of the whole history, then a search of each slice, then repeated searches of the
-//! whole.
+//! Strategy of the linearization search. It starts with a short search of the whole history. If that is inconclusive,
+//! it searches the calls of each user and role separately, and then searches the whole history repeatedly.
 
 use super::calls::ObservedCall;
 use super::order::{OrderResult, OrderSearch};
@@ -8,24 +8,26 @@ use super::slice::AuthSlice;
 use super::state::SearchScope;
 use crate::linearizability::Budget;
 
-/// Step limit of the first full search.
+/// Step limit of the first long search of the whole history, before any restart.
 const FIRST_ATTEMPT_STEPS: u64 = 2_000_000;
-/// Step limit of the shortest restart.
+/// Step limit of the shortest restarted search. Longer restarts get a power-of-two multiple of it.
 const RESTART_STEPS: u64 = 500_000;
 
-/// Budget of the initial short search of the whole history.
+/// Step and state limits of the initial short search of the whole history.
 const QUICK_BUDGET: Budget = Budget {
     steps: 20_000,
     states: 10_000,
 };
 
-/// Budget of the initial search of each slice. A slice without an order usually fails quickly.
+/// Step and state limits of the initial search of the calls of one user or role. If those calls have no valid order,
+/// the search usually shows it quickly.
 const SLICE_BUDGET: Budget = Budget {
     steps: 200_000,
     states: 100_000,
 };
 
-/// Result of the solver: an order, a proof that there is none, or an exhausted budget.
+/// Result of the linearization search: a valid order of the calls, a proof that there is none, or neither because the
+/// step budget ran out.
 #[derive(Debug)]
 pub(super) enum SolveResult<'h> {
     Order(Vec<usize>),
@@ -36,9 +38,9 @@ pub(super) enum SolveResult<'h> {
 /// Proof that a history has no valid order.
 #[derive(Clone, Debug)]
 pub(super) enum NoOrderProof<'h> {
-    /// One or two responses are contradictory even without a search.
+    /// One or two responses are impossible by themselves, so no search was needed.
     Contradiction(Contradiction),
-    /// This slice has no valid order.
+    /// The calls that concern this one user or role have no valid order, so the whole history has none.
     Slice(AuthSlice<'h>),
     /// An exhaustive search of the whole history found no order.
     Whole,
@@ -65,7 +67,8 @@ pub(super) fn solve<'h>(
     }
 }
 
-/// Searches for an order, using slices to find contradictions, infer required calls and prune the search.
+/// Searches for a valid order of the calls, with the help of smaller searches over the calls of each user and role. The
+/// smaller searches find contradictions, infer which unanswered calls took effect, and prune the main search.
 pub(super) fn solve_with_slices<'h>(
     calls: &[ObservedCall<'h>],
     mut constraints: OrderConstraints<'_, 'h>,
@@ -88,7 +91,8 @@ pub(super) fn solve_with_slices<'h>(
     search_with_restarts(&whole, &parts, budget)
 }
 
-/// Searches with restarts, each of which tries the candidates in a different order.
+/// Runs the linearization search repeatedly with a step limit. Each restart tries the candidate calls in a different
+/// order.
 ///
 /// One bad early choice can cost a single search more than many restarts cost together. The result of any restart that
 /// finishes is conclusive.

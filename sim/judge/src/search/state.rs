@@ -1,5 +1,5 @@
-//! The state of a search and its transitions. It consists of the model and the issued tokens, each bound to its user's
-//! epoch at the position of its login.
+//! The state of the linearization search, and the effect of one call on it. The state consists of the reference model
+//! and the issued tokens. A token stays valid until its user is deleted, the password is changed or auth is disabled.
 
 use super::calls::{CallResult, ObservedCall};
 use super::slice::AuthSlice;
@@ -9,12 +9,12 @@ use crate::reply_comparison::replies_match;
 use imbl::OrdMap;
 use std::sync::Arc;
 
-/// Extent of a search: the whole history or one slice.
+/// The calls that a search covers: the whole history, or only those that concern one user or role.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum SearchScope<'s, 'h> {
     /// Every response is checked in full, including its revisions.
     Whole,
-    /// Only the decisions that concern the slice are checked.
+    /// Only the auth decisions that concern this one user or role are checked.
     Slice(&'s AuthSlice<'h>),
 }
 
@@ -27,7 +27,8 @@ impl SearchScope<'_, '_> {
     }
 }
 
-/// The user, epoch and auth revision of a token at the position of its login.
+/// A token's user, with that user's credential epoch and the auth revision when the login took effect. The token is
+/// valid until the epoch changes, which a user deletion, a password change or AuthDisable causes.
 #[derive(Clone, Debug)]
 struct TokenBinding {
     user: Arc<str>,
@@ -35,14 +36,14 @@ struct TokenBinding {
     auth_revision: u64,
 }
 
-/// State of the cluster after a prefix of an order.
+/// Modelled state of the cluster after the calls that the search has linearized so far.
 #[derive(Clone, Debug, Default)]
 pub(super) struct SearchState {
     pub(super) model: ReferenceModel,
     tokens: OrdMap<u64, TokenBinding>,
 }
 
-/// Result of placing a call next in the order.
+/// Result of executing a call as the next one in the linearization.
 #[derive(Debug)]
 #[expect(
     clippy::large_enum_variant,
@@ -58,7 +59,8 @@ pub(super) enum StepResult {
 }
 
 impl SearchState {
-    /// Returns a hash of the state. States with the same hash accept the same sequences of calls within the scope.
+    /// Returns a hash of the state, for memoisation. Two states with the same hash accept the same sequences of the
+    /// calls that `scope` covers.
     pub(super) fn fingerprint(&self, scope: SearchScope<'_, '_>) -> u128 {
         match scope {
             SearchScope::Whole => {
@@ -69,8 +71,8 @@ impl SearchState {
         }
     }
 
-    /// Hashes which tokens are valid, and whether auth has been disabled since each was issued. The epoch numbers do
-    /// not matter, because an epoch never recurs.
+    /// Hashes which tokens are valid, and whether auth has been disabled since each was issued. The auth revisions at
+    /// which this happened are left out, because an invalid token never becomes valid again.
     fn fingerprint_of_tokens(&self) -> u128 {
         let accounts = self.model.accounts();
         let mut hasher = FingerprintHasher::of("tokens");
@@ -83,8 +85,8 @@ impl SearchState {
         hasher.finish()
     }
 
-    /// Hashes the state that a slice tracks. A slice depends on which tokens are valid but not on the auth revision
-    /// itself, so states that differ only in the number of changes hash alike.
+    /// Hashes the part of the state that matters to one user or role. It includes which tokens are valid but not the
+    /// auth revision, so states that differ only in the number of auth changes have the same hash.
     fn fingerprint_of_slice(&self, slice: &AuthSlice<'_>) -> u128 {
         let accounts = self.model.accounts();
         let mut hasher = FingerprintHasher::of("part");
@@ -119,7 +121,8 @@ impl SearchState {
         hasher.finish()
     }
 
-    /// Places an optional call next, ignoring any response that it has.
+    /// Executes a call as the next one in the linearization, treating its outcome as unknown. Its response, if any, is
+    /// not checked.
     pub(super) fn step_unknown(
         &self,
         call: &ObservedCall<'_>,
@@ -128,7 +131,7 @@ impl SearchState {
         self.execute(call, None, scope)
     }
 
-    /// Places a call next, and checks its response against this state.
+    /// Executes a call as the next one in the linearization, and checks its response against this state.
     pub(super) fn step(&self, call: &ObservedCall<'_>, scope: SearchScope<'_, '_>) -> StepResult {
         match call.result {
             CallResult::NoEffect => StepResult::Unchanged,
@@ -204,8 +207,8 @@ impl SearchState {
         }
     }
 
-    /// Checks the call's own preconditions, assuming that the caller is authorised. Returns `None` if the scope does
-    /// not track them.
+    /// Checks the call's own preconditions, assuming that the caller is authorised. Returns `None` if the search is
+    /// limited to one user or role and does not track the state that they depend on.
     fn check_preconditions(
         &self,
         call: &ObservedCall<'_>,
@@ -220,7 +223,8 @@ impl SearchState {
         }
     }
 
-    /// Returns the correct decision for the call in this state, as far as the scope can tell.
+    /// Returns whether the call should succeed in this state, or the error that it should get. Checks that depend on
+    /// state outside `scope` are skipped.
     pub(super) fn expected_decision(
         &self,
         call: &ObservedCall<'_>,
@@ -242,7 +246,8 @@ impl SearchState {
         self.check_preconditions(call, scope).unwrap_or(Ok(()))
     }
 
-    /// Returns whether the call is authorised and its preconditions hold, as far as the scope can tell.
+    /// Returns whether the call is authorised and its preconditions hold. Checks that depend on state outside `scope`
+    /// are skipped.
     fn accepts(&self, call: &ObservedCall<'_>, scope: SearchScope<'_, '_>) -> bool {
         let is_authorised = match scope {
             SearchScope::Slice(slice) if !slice.tracks_caller(call) => true,
@@ -254,7 +259,7 @@ impl SearchState {
                 .is_none_or(|result| result.is_ok())
     }
 
-    /// Checks the caller's token and permissions, as far as the scope can tell.
+    /// Checks the caller's token and permissions. Permissions that `scope` does not track are assumed to be granted.
     fn authorise(
         &self,
         call: &ObservedCall<'_>,
@@ -277,7 +282,8 @@ impl SearchState {
         }
     }
 
-    /// Returns whether the call's token was issued in its user's current epoch.
+    /// Returns whether the call's token is valid: since its login, the user has not been deleted, the password has not
+    /// changed and auth has not been disabled.
     fn has_valid_token(&self, call: &ObservedCall<'_>) -> bool {
         let binding = call.token.and_then(|login| self.tokens.get(&login));
         binding.is_some_and(|binding| self.model.accounts().epoch(call.user) == Some(binding.epoch))

@@ -1,34 +1,38 @@
-//! Turns search results into verdicts. The search decides alone for a history without member records, and cross-checks
-//! the verdict for a history with them.
+//! Turns the results of the linearization search into verdicts. If a history has only the clients' events, the search
+//! alone decides the verdict. If it also has events that members recorded, the search cross-checks the verdict that
+//! those events gave.
 
 use super::{Budget, Explanation, SearchOutcome, find_order};
 use crate::model::Refusal;
 use crate::record::{History, Outcome, What};
 use crate::verdict::{Verdict, VerdictKind};
 
-/// Budget if the search is the only check. It allows some tens of seconds and a few hundred megabytes.
+/// Step and state limits of the linearization search when it is the only check. They allow some tens of seconds and a
+/// few hundred megabytes.
 const FULL_BUDGET: Budget = Budget {
     steps: 30_000_000,
     states: 2_000_000,
 };
 
-/// Budget of a cross-check. It allows less than a second.
+/// Step and state limits of the linearization search when it only cross-checks an existing verdict. They allow less
+/// than a second.
 const CROSS_CHECK_BUDGET: Budget = Budget {
     steps: 300_000,
     states: 200_000,
 };
 
-/// Maximum number of calls in a history with a violation for which the cross-check runs.
+/// Size limit, in calls, up to which a history with a violation is cross-checked by the linearization search.
 const VIOLATION_CALLS_MAX: usize = 3_000;
 
-/// Maximum number of calls in a passing history for which the cross-check runs.
+/// Size limit, in calls, up to which a history without a violation may be cross-checked by the linearization search.
 const PASSED_CALLS_MAX: usize = 400;
 
-/// One in this many seeds is cross-checked even if its history passes. This gives thousands of cross-checks per night
-/// of fuzzing at negligible cost.
+/// Sampling interval for histories without a violation: the linearization search cross-checks one in this many seeds.
+/// This gives thousands of cross-checks per night of fuzzing at negligible cost.
 const PASSED_SAMPLE_INTERVAL: u64 = 64;
 
-/// Returns whether the history has no member records of calls, so that only the search can check it.
+/// Returns whether the history has no events in which a member proposed, applied or served a call. Only the
+/// linearization search can check such a history.
 pub(crate) fn is_client_only(history: &History) -> bool {
     !history.events.iter().any(|event| {
         matches!(
@@ -79,7 +83,8 @@ fn find_old_revision_rejection(history: &History) -> Option<Verdict> {
     Some(Verdict::violation("P18", sentence, vec![first]))
 }
 
-/// Cross-checks a verdict that is based on member records against the clients' observations, and adds the findings.
+/// Cross-checks a verdict that was derived from the members' events, by searching for a linearization of the clients'
+/// calls alone. Returns the verdict with the search's findings added.
 pub(crate) fn cross_check(history: &History, verdict: Verdict) -> Verdict {
     let calls = || {
         let sent = |what: &What| matches!(what, What::Invoke { .. });
@@ -155,8 +160,8 @@ fn until_answered(history: &History, calls: &[u64]) -> History {
     }
 }
 
-/// Cross-checks a passing verdict. If the search finds no valid order, the two checks disagree and the verdict becomes
-/// `Undecided`.
+/// Cross-checks an `Ok` verdict that was derived from the members' events. If the search finds no linearization of the
+/// clients' calls, the two checks disagree and the verdict becomes `Undecided`.
 fn confirm_pass(history: &History, verdict: Verdict) -> Verdict {
     match find_order(history, CROSS_CHECK_BUDGET) {
         SearchOutcome::Impossible(counterexample) => {

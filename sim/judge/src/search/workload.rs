@@ -30,8 +30,8 @@ pub fn generate(seed: u64, params: WorkloadParams) -> History {
     generate_with_order(seed, params).0
 }
 
-/// Generates the history for a seed, and also returns the order in which the calls were decided. The order contains all
-/// answered calls, and the lost calls that took effect.
+/// Generates the history for a seed, and also returns the order in which the fake cluster executed the calls. The order
+/// contains all answered calls, and the calls that took effect although their response was lost.
 pub fn generate_with_order(seed: u64, params: WorkloadParams) -> (History, Vec<u64>) {
     let mut options =
         GeneratorOptions::client_only(params.clients, params.calls, params.unknown_percent);

@@ -1,5 +1,5 @@
-//! Lays out a verdict for reading: a headline, then one line each for the property, the expected behaviour, the
-//! observed behaviour and every call involved. The terminal and the HTML report share this layout.
+//! Formats a verdict as text: a headline, then one line each for the property, the expected behaviour, the observed
+//! behaviour and every call involved. The terminal and the HTML report share this layout.
 
 mod properties;
 
@@ -9,7 +9,7 @@ use crate::words::{describe_op, seconds};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-/// Maximum number of calls that get a line of their own.
+/// Maximum number of calls that a verdict's summary describes on a line each. Further calls are listed by number only.
 const CALL_LINES_MAX: usize = 12;
 
 /// A verdict, split into a headline and labelled details. `Display` prints the details indented below the headline.
@@ -18,13 +18,14 @@ const CALL_LINES_MAX: usize = 12;
 pub struct Summary {
     /// First line, such as `violation P7: n3 rejected alice's valid token`.
     pub headline: String,
-    /// Pairs of label and text: `property`, `expected`, `observed`, then `call N` for each call involved. Empty unless a
-    /// known property failed; the headline is then the whole verdict.
+    /// Detail lines as `(label, text)`. The labels are `property`, `expected`, `observed`, and then `call N` for each
+    /// call involved. The list is empty unless a known property was violated. If it is empty, the headline holds the
+    /// whole verdict.
     pub details: Vec<(String, String)>,
 }
 
 impl Summary {
-    /// Summarises the verdict on `history`.
+    /// Summarises `verdict`, looking up the calls that it names in `history`.
     pub fn new(verdict: &Verdict, history: &History) -> Summary {
         let has_failed = matches!(verdict.kind, VerdictKind::Violation | VerdictKind::Stuck);
         let property = verdict.property.as_deref().and_then(properties::property);
@@ -86,7 +87,8 @@ fn split_headline(sentence: &str) -> Option<(&str, &str)> {
 
 /// Request and outcome of one call.
 struct CallLine<'h> {
-    /// Client, operation, member and start time, exactly as the checker's messages put them in brackets.
+    /// Description of the request, such as `alice put k on n3 at 1.478 s`. It is exactly the text that the checker's
+    /// messages put in parentheses after a call number.
     request: String,
     response: Option<(u64, &'h Outcome)>,
 }
@@ -124,8 +126,9 @@ fn calls_of(history: &History) -> BTreeMap<u64, CallLine<'_>> {
 }
 
 impl CallLine<'_> {
-    /// Shortens each `call 17 (alice put k on n3 at 1.478 s…)` in `sentence` to `call 17`, and returns whether there was
-    /// one. The request is matched in full, because a key or name in it may contain brackets.
+    /// Shortens each `call 17 (alice put k on n3 at 1.478 s…)` in `sentence` to `call 17`, and returns whether any was
+    /// found. The whole description is matched, not just up to the next `)`, because a key or name in it may contain
+    /// parentheses.
     fn remove_description(&self, number: u64, sentence: &mut String) -> bool {
         let name = format!("call {number}");
         let opening = format!("{name} ({}", self.request);

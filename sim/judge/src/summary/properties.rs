@@ -1,12 +1,13 @@
 //! Names and one-line rules of the properties that verdicts refer to. `scenarios/README.md` has the full definitions.
 
-/// A property as it is presented in a verdict.
+/// Id, name, headline and rule of one correctness property, for display in a verdict.
 pub(super) struct Property {
     /// Identifier in [`Verdict::property`](crate::verdict::Verdict::property), such as `P7`.
     pub(super) id: &'static str,
     /// Short name, such as `valid tokens`.
     pub(super) name: &'static str,
-    /// Headline for a violation whose message has none of its own.
+    /// Default headline for a violation of this property, used if the violation's message does not start with a
+    /// headline.
     pub(super) headline: &'static str,
     /// Behaviour that the property requires.
     pub(super) rule: &'static str,

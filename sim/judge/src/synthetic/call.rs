@@ -1,20 +1,20 @@
-//! Takes a call through the fake cluster, one stage at a time. As in the server, a member looks up tokens and compares
-//! passwords in its own state, and a write is decided at its position in the log.
+//! Takes a call through the fake cluster, one processing stage at a time. As in the server, a member looks up tokens
+//! and checks passwords in its own state, and a write is accepted or rejected at its position in the log.
 
 use super::cluster::FakeCluster;
 use crate::model::{Caller, Refusal};
 use crate::record::{Applied, Op, Reply, What};
 use crate::words::op_name;
 
-/// Progress of a call inside the cluster.
+/// Processing stage that a call has reached in the fake cluster, from being sent to being answered.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum CallStage {
     /// The member has not processed the call yet.
     Sent,
     /// A read waits for its member to apply `index`.
     Reading { index: u64 },
-    /// The member has accepted the credential. `stamp` is the auth revision at which a write's token was looked up, or
-    /// the epoch in which a login's password was correct.
+    /// The member has accepted the caller's token or password. For a write, `stamp` is the auth revision at which its
+    /// token was looked up. For a login, it is the user's credential epoch, which changes with each password change.
     Authenticated { stamp: u64 },
     /// The call is proposed and not yet committed.
     Proposed { stamp: u64, request_id: u64 },
@@ -24,11 +24,11 @@ pub(super) enum CallStage {
     Answered,
 }
 
-/// A call that has been sent.
+/// A call that a client has sent to the fake cluster, with its progress and its response.
 pub(super) struct FakeCall {
     pub(super) number: u64,
     pub(super) member: u64,
-    /// Login whose token identifies the caller.
+    /// Call number of the login that issued the token which this call presents, if any.
     pub(super) token: Option<u64>,
     /// Whether the member dropped the token because auth was disabled.
     pub(super) is_token_ignored: bool,
@@ -36,12 +36,13 @@ pub(super) struct FakeCall {
     pub(super) stage: CallStage,
     /// Whether the client gets no response.
     pub(super) is_lost: bool,
-    /// The cluster's decision, once it is made.
+    /// The response or rejection, or `None` until the cluster has executed the call.
     pub(super) response: Option<Result<Reply, Refusal>>,
 }
 
 impl FakeCall {
-    /// Advances the call by one stage, unless it must wait for a paused member.
+    /// Moves the call to its next processing stage, such as from proposed to committed. The call stays where it is if
+    /// it must wait for a paused member.
     pub(super) fn advance(&mut self, cluster: &mut FakeCluster<'_>) {
         self.stage = match self.stage {
             CallStage::Sent => self.begin(cluster),
@@ -89,7 +90,7 @@ impl FakeCall {
         }
     }
 
-    /// Compares a login's password once the member has caught up, as after a ReadIndex.
+    /// Checks a login's password. The member first has to catch up with the log, which models the ReadIndex wait.
     fn check_password(&mut self, cluster: &mut FakeCluster<'_>) -> CallStage {
         let Op::Login { user, password } = &self.op else {
             unreachable!("only a login has a password to check");
@@ -132,8 +133,8 @@ impl FakeCall {
         CallStage::Answered
     }
 
-    /// Decides a proposal and appends it to the log. A login starts again if auth was disabled or its user's epoch
-    /// changed in the meantime.
+    /// Executes a proposed call on the model and appends it to the log. A login is restarted instead if, since its
+    /// password check, auth was disabled, the user was deleted or the password was changed.
     fn commit(&mut self, stamp: u64, request_id: u64, cluster: &mut FakeCluster<'_>) -> CallStage {
         let index = cluster.index + 1;
         let response = if let Op::Login { user, password } = &self.op {
@@ -170,7 +171,8 @@ impl FakeCall {
         CallStage::Committed { index }
     }
 
-    /// Whether the injected bug applies to this call.
+    /// Whether this call is the put that the fake cluster accepts even if its token or permission check fails, to
+    /// inject a violation into the history.
     fn is_always_accepted(&self, cluster: &FakeCluster<'_>) -> bool {
         cluster.accepts_next_put && !self.is_lost && matches!(self.op, Op::Put { .. })
     }

@@ -7,11 +7,12 @@ use crate::random::Rng;
 use crate::record::{Op, Reply};
 use crate::text::Text;
 
-/// Number of most recent tokens that clients share. Older tokens are unlikely to be valid.
+/// Number of most recently issued tokens from which clients choose when they share tokens. Older tokens are unlikely to
+/// be valid.
 const RECENT_TOKENS: usize = 6;
 
 struct FakeClient {
-    /// Index in the workload's users, or `None` for root.
+    /// Index of the client's user in the workload's list of users, or `None` for root.
     user: Option<usize>,
     password: Text,
     /// Call number of the login whose token the client holds.
@@ -24,12 +25,12 @@ pub(super) struct FakeClients<'a> {
     clients: Vec<FakeClient>,
     /// Call numbers of the successful logins.
     logins: Vec<u64>,
-    /// Number of operations on keys so far.
+    /// Number of key-value operations generated so far.
     data_ops: u64,
 }
 
 impl<'a> FakeClients<'a> {
-    /// Creates an empty set, which is enough for the setup.
+    /// Creates the collection without any clients. `start` adds them once the setup operations have run.
     pub(super) fn new(options: &'a GeneratorOptions) -> FakeClients<'a> {
         FakeClients {
             options,

@@ -14,30 +14,32 @@ const REAPPLIED_MAX: u64 = 2;
 pub(super) struct FakeCluster<'a> {
     pub(super) options: &'a GeneratorOptions,
     pub(super) recorder: Recorder,
-    /// Random numbers for events inside the cluster. They are separate so that those events do not shift the clients'
-    /// random choices.
+    /// Random number generator for events inside the cluster. It is separate from the clients' generator, so that those
+    /// events do not change the clients' random choices.
     pub(super) rng: Rng,
-    /// State after the last entry.
+    /// State of the reference model after the last log entry.
     pub(super) model: ReferenceModel,
-    /// Index of the last entry.
+    /// Index of the last log entry.
     pub(super) index: u64,
-    /// Whether the next put that should be rejected is accepted, provided that its response is not lost.
+    /// Injected bug: whether the cluster accepts the next put that it should reject. Puts whose response is lost are
+    /// not affected.
     pub(super) accepts_next_put: bool,
     /// Suffix of the log that some member may still need, with the state after each entry.
     log: VecDeque<(Applied, ReferenceModel)>,
     /// Last index that each member has applied.
     applied: BTreeMap<u64, u64>,
-    /// Members that currently apply no new entries.
+    /// Paused members, which apply no new log entries.
     paused: BTreeSet<u64>,
     /// Last request id of each member.
     request_ids: BTreeMap<u64, u64>,
-    /// Time at which the last refresh of each login's token was first applied, in microseconds, where it is known.
+    /// Time of each token's last refresh in microseconds, keyed by the call number of its login. This is the time at
+    /// which a member first applied the refresh. A token is missing if that time is unknown.
     refreshed_us: BTreeMap<u64, u64>,
     digest: u64,
 }
 
 impl<'a> FakeCluster<'a> {
-    /// Starts three empty members, which apply the leader's empty entry.
+    /// Starts three members with no data. Each applies the empty log entry that a new raft leader appends.
     pub(super) fn start(options: &'a GeneratorOptions, mut rng: Rng) -> FakeCluster<'a> {
         let mut cluster = FakeCluster {
             options,
@@ -93,7 +95,8 @@ impl<'a> FakeCluster<'a> {
         *last
     }
 
-    /// Returns the next log entry, without a caller. The model must already reflect its effect.
+    /// Builds the record of the next log entry, with an empty user. The entry must already have been executed on
+    /// `model`, because the record holds the revisions after it.
     pub(super) fn entry(&self, request_id: u64, kind: &str, decision: &str) -> Applied {
         let index = self.index + 1;
         Applied {
@@ -115,7 +118,8 @@ impl<'a> FakeCluster<'a> {
         }
     }
 
-    /// Commits an entry, limits the members' lag, and drops the entries that no member needs any more.
+    /// Commits a log entry. Members that now lag by more than `lag_max` entries catch up, and entries that no member
+    /// needs any more are dropped.
     pub(super) fn append(&mut self, entry: Applied) {
         (self.index, self.digest) = (entry.index, entry.digest);
         self.log.push_back((entry, self.model.clone()));
@@ -173,7 +177,8 @@ impl<'a> FakeCluster<'a> {
         }
     }
 
-    /// Restarts a member at or shortly before its applied index. It then applies the rest of the log.
+    /// Restarts a member. Its applied index may fall back by a few entries, as after a crash. It then applies the rest
+    /// of the log.
     pub(super) fn restart(&mut self, member: u64) {
         let reapplied = self.rng.between(0, REAPPLIED_MAX);
         let index = self.applied[&member].saturating_sub(reapplied);
@@ -182,7 +187,8 @@ impl<'a> FakeCluster<'a> {
         self.apply_until(member, self.index);
     }
 
-    /// Commits a refresh or an expiry of a login's token. An expiry is either due, or outdated by a later refresh.
+    /// Commits a log entry that refreshes or expires the token of `login`, chosen at random. An expiry entry is either
+    /// valid, because the token's lifetime is over, or has no effect, because it carries an outdated refresh count.
     pub(super) fn commit_token_entry(&mut self, login: u64) {
         let token = self.model.token(login).expect("the login issued a token");
         let (login_index, refreshes) = (token.index, token.refreshes);

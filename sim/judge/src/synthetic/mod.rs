@@ -1,6 +1,6 @@
-//! Generates correct histories of any size without a server. A fake three-member cluster decides the calls of
-//! concurrent clients according to the model. The histories measure the capacity of the checker and the search, and
-//! test both for false positives.
+//! Generates correct histories of any size without a server. A fake three-member cluster executes the calls of
+//! concurrent clients on the reference model. The histories are used to measure how large a history the checker and the
+//! linearization search can handle, and to test both for false positives.
 //!
 //! In the histories of [`generate`], most calls access keys, some are denied, a few log in, and about one in a hundred
 //! changes users, roles or permissions. Members lag each other by a few entries, a password change invalidates the

@@ -1,5 +1,5 @@
-//! Chooses the operations of generated histories. A [`Workload`] lists the operands and the weight of each kind of
-//! operation.
+//! Chooses the operations of generated histories at random. A [`Workload`] lists the users, roles, keys and values to
+//! choose from, and the relative frequency of each kind of operation.
 
 use crate::random::Rng;
 use crate::record::{Compare, Grant, GrantKind, Op, Operand};
@@ -9,7 +9,7 @@ use crate::text::Text;
 pub(super) const ROOT: &str = "root";
 pub(super) const ROOT_PASSWORD: &str = "r";
 
-/// Kind of operation on users, roles or the auth setting.
+/// Kind of administrative operation: one that concerns users or roles, or enables or disables auth.
 #[derive(Clone, Copy)]
 pub(super) enum AdminKind {
     AuthEnable,
@@ -35,41 +35,47 @@ pub(super) enum DataKind {
     Put {
         prev_kv: bool,
     },
-    /// A deletion of one key, with the percentage of calls that request the previous value.
+    /// A deletion of one key. The number is the percentage of these deletions that request the previous value.
     Delete(u64),
     Get,
     SerializableGet,
-    /// A read of the keys under one role's prefix.
+    /// A range read of the keys under `/<role>/`, for one role.
     Range {
         limit: u8,
     },
-    /// A range read at one of the first revisions, which sometimes only counts the keys.
+    /// A range read at a revision from 0 to 5. Some of these reads only count the keys.
     HistoricalRange,
-    /// A transaction that creates the key and reads it back, or reads it if it exists.
+    /// A transaction that creates a key and reads it back. If the key already exists, it only reads it.
     CreateTxn,
-    /// A transaction that overwrites the key's first version, or else reads the key.
+    /// A transaction that overwrites a key if its version is 1, and otherwise reads it.
     UpdateTxn,
-    /// A transaction that compares the key's value and writes in both branches, on success possibly to another key.
+    /// A transaction that compares a key's value and writes in both branches. The success branch may write a different
+    /// key.
     ValueTxn,
 }
 
-/// Operands and weights from which operations are chosen.
+/// The users, roles, keys and values that generated operations use, and the relative frequency of each kind of
+/// operation.
 pub(super) struct Workload {
     pub(super) users: Vec<Text>,
-    /// Number of leading `users` that the setup creates. They get the initial roles in rotation.
+    /// Number of users that exist from the start, taken from the front of `users`. They are assigned the initial roles
+    /// round-robin.
     pub(super) initial_users: usize,
     pub(super) roles: Vec<Text>,
-    /// Number of leading `roles` that the setup creates. Each may read and write the keys under `/<role>/`.
+    /// Number of roles that exist from the start, taken from the front of `roles`. Each may read and write the keys
+    /// under `/<role>/`.
     pub(super) initial_roles: usize,
-    /// Passwords, of which the first is the initial one of every user but root.
+    /// Passwords to choose from. Every user except root starts with the first one.
     pub(super) passwords: Vec<Text>,
-    /// Keys and range ends of the permissions that are granted and revoked.
+    /// Key ranges, as `(key, range_end)`, on which permissions are granted and revoked.
     pub(super) ranges: Vec<(Text, Text)>,
     pub(super) keys: Vec<Text>,
     /// Values to write. If the list is empty, every value is unique.
     pub(super) values: &'static [&'static str],
-    /// Whether users mostly access the keys of their initial role, and grants only restore the initial permissions, so
-    /// that most calls stay allowed. `keys` must then hold equally many keys for each role, in the order of `roles`.
+    /// Whether the keys are divided among the roles, so that most calls are allowed. Users then mostly access the keys
+    /// of their initial role, and grants only restore the initial permissions.
+    ///
+    /// If this is set, `keys` must hold equally many keys for each role, in the order of `roles`.
     pub(super) is_partitioned: bool,
     pub(super) admin_weights: &'static [(u64, AdminKind)],
     pub(super) data_weights: &'static [(u64, DataKind)],
@@ -100,8 +106,8 @@ impl Workload {
         ops
     }
 
-    /// Returns an operation on users, roles or the auth setting. Returns `None` instead of one that changes root's
-    /// password or revokes root's roles, after which hardly any such operation would succeed.
+    /// Returns a random administrative operation. Returns `None` if the chosen operation would change root's password
+    /// or revoke root's roles, because hardly any administrative operation would succeed after that.
     pub(super) fn admin_op(&self, rng: &mut Rng) -> Option<Op> {
         let number = index_below(rng, self.users.len());
         let user = self.users[number].clone();
@@ -138,8 +144,8 @@ impl Workload {
         })
     }
 
-    /// Returns an operation on keys. `user` is the caller's index in `users`, if any, and `serial` makes the value
-    /// unique.
+    /// Returns a random key-value operation. `user` is the caller's index in `users`, if any. `serial` is a counter
+    /// that makes the written value unique.
     pub(super) fn data_op(&self, user: Option<usize>, serial: u64, rng: &mut Rng) -> Op {
         let (role, keys) = self.partition(user, rng);
         let key = choose(rng, keys);
@@ -188,7 +194,8 @@ impl Workload {
         }
     }
 
-    /// Chooses the role whose prefix a range read covers, and the keys that other operations may access.
+    /// Chooses the role and the keys for the next operation. A range read covers the keys under `/<role>/`, and any
+    /// other operation uses one of the returned keys.
     fn partition(&self, user: Option<usize>, rng: &mut Rng) -> (&Text, &[Text]) {
         if !self.is_partitioned {
             return (&self.roles[0], &self.keys);

@@ -1,17 +1,20 @@
-//! Options of the history generator, and the presets for its three uses.
+//! Options of the history generator, with presets for large histories, for the linearization search and for the
+//! checker's tests.
 
 use super::operations::{AdminKind, DataKind, ROOT, Workload, prefix};
 use crate::record::TokenRules;
 use crate::text::Text;
 
-/// Source of the passwords and tokens that clients send.
+/// Strategy by which generated clients choose the users, passwords and tokens that they send.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Credentials {
-    /// The first client is root, and each other has a user of its own. A client usually knows its current password.
+    /// The first client is root, and every other client has its own user. A client usually knows its user's current
+    /// password.
     UserPerClient,
-    /// Every fourth client is root, and each other has a random user. A client must guess a changed password.
+    /// Every fourth client is root, and every other client has a random user. After a password change, a client must
+    /// guess the new password.
     GuessedPasswords,
-    /// Clients log in as any user, and send any client's recent token or none.
+    /// Clients log in as any user. A call presents a token that any client recently obtained, or no token.
     SharedTokens,
 }
 
@@ -22,34 +25,36 @@ pub(crate) struct GeneratorOptions {
     pub(super) calls: u64,
     pub(super) workload: Workload,
     pub(super) credentials: Credentials,
-    /// Percentage of the calls other than logins that read the auth status.
+    /// Percentage of AuthStatus calls among all calls other than logins.
     pub(super) status_percent: u64,
-    /// Percentage of the remaining calls that concern users and roles. Unless tokens are shared, only root sends them.
+    /// Percentage of operations on users and roles, among the calls that are neither logins nor AuthStatus. Only root
+    /// sends them, unless clients share their tokens.
     pub(super) admin_percent: u64,
     /// Fraction of calls whose response is lost, as numerator and denominator.
     pub(super) lost: (u64, u64),
-    /// Maximum time between two stages of a call, in microseconds. With 0, a call takes effect atomically.
+    /// Maximum time between two processing stages of a call, such as proposal and commit, in microseconds. With 0, a
+    /// call takes effect atomically.
     pub(super) stage_us: u64,
     /// Maximum time between two faults, in microseconds, or `None` for no faults. A fault pauses, resumes or restarts a
     /// member, or refreshes or expires a token.
     pub(super) fault_us: Option<u64>,
-    /// Maximum number of entries by which a member lags unless it is paused.
+    /// Maximum number of log entries by which a member lags, unless it is paused.
     pub(super) lag_max: u64,
     /// Lifetime and limits of tokens, or `None` for the defaults.
     pub(super) token_rules: Option<TokenRules>,
-    /// Whether to record only invocations and returns.
+    /// Whether to record only the clients' invoke and return events, and no events of the members.
     pub(super) is_client_only: bool,
-    /// Whether the history ends with the last invocation, which leaves some calls open.
+    /// Whether the history ends as soon as the last call is sent, so that some calls never return.
     pub(super) leaves_calls_open: bool,
     /// Injected bug: the cluster accepts one put in the second half of the history that it should reject.
     pub(crate) accepts_rejected_put: bool,
-    /// Injected bug: logins skip ReadIndex and compare passwords with their member's possibly stale state.
+    /// Injected bug: logins skip ReadIndex and check the password against their member's possibly stale state.
     pub(crate) skips_login_read_index: bool,
 }
 
 impl GeneratorOptions {
-    /// Returns the preset for long histories with many users and keys, in which most calls are allowed. A million calls
-    /// fit within the lifetime of a token.
+    /// Returns the preset for long histories with many users and keys, in which most calls are allowed. Even with a
+    /// million calls, the history is too short for a token to expire.
     pub(super) fn large(calls: u64) -> GeneratorOptions {
         let roles: Vec<Text> = (0..16).map(|n| format!("p{n:02}").into()).collect();
         let keys = roles
@@ -87,10 +92,11 @@ impl GeneratorOptions {
         }
     }
 
-    /// Returns the preset for the search: client observations only, of calls that contend for few users and keys.
+    /// Returns the preset for the linearization search. Its histories have only the clients' events, and their calls
+    /// contend for a few users and keys.
     ///
-    /// Tests of the search use seeds whose histories need particular inferences. If this preset or the order of its
-    /// random draws changes, those seeds must be chosen again.
+    /// Tests of the search use fixed seeds, chosen because their histories exercise particular inference rules. If this
+    /// preset or the order in which random numbers are consumed changes, those seeds must be chosen again.
     pub(crate) fn client_only(clients: u64, calls: u64, lost_percent: u64) -> GeneratorOptions {
         let keys = texts(&[
             "/app/a", "/app/b", "/app/c", "/ops/a", "/ops/b", "/log/a", "/web/a", "/web/b",
@@ -170,7 +176,8 @@ fn texts(names: &[&str]) -> Vec<Text> {
     names.iter().map(|name| Text::from(*name)).collect()
 }
 
-/// Weights in which grants outnumber revocations, so that most calls stay allowed.
+/// Relative frequencies of administrative operations in large histories. Grants outnumber revocations, so that most
+/// calls stay allowed.
 const LARGE_ADMIN: &[(u64, AdminKind)] = &[
     (1, AdminKind::UserDelete),
     (4, AdminKind::UserAdd),

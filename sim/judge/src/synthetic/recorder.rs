@@ -1,4 +1,4 @@
-//! Records the events of a generated history, and the order in which its calls were decided.
+//! Records the events of a generated history, and the order in which the fake cluster executed its calls.
 
 use crate::history_file::FORMAT;
 use crate::model::Refusal;
@@ -12,7 +12,8 @@ pub(super) const MEMBERS: u64 = 3;
 pub(super) struct Recorder {
     /// Current virtual time, in microseconds.
     pub(super) now_us: u64,
-    /// Answered calls, and lost calls that took effect, in the order in which they were decided.
+    /// Call numbers in the order in which the fake cluster executed the calls. It has all answered calls, and those
+    /// that took effect although their response was lost.
     pub(super) order: Vec<u64>,
     events: Vec<Event>,
     is_client_only: bool,
@@ -50,7 +51,7 @@ impl Recorder {
         self.push(What::Return { call, outcome });
     }
 
-    /// Returns the history and the order of decisions.
+    /// Returns the history, and the call numbers in the order in which the fake cluster executed the calls.
     pub(super) fn finish(self, seed: u64, tokens: TokenRules) -> (History, Vec<u64>) {
         let header = Header {
             format: FORMAT.into(),

@@ -1,5 +1,5 @@
-//! Interleaves the calls of concurrent clients, their stages in the cluster, and faults, in virtual time. Each client
-//! waits for one call at a time, but a call that timed out may still take effect later.
+//! Schedules the calls of concurrent clients, their processing in the fake cluster, and faults, in virtual time. Each
+//! client waits for one call at a time, but a call that timed out may still take effect later.
 
 use super::call::{CallStage, FakeCall};
 use super::client::FakeClients;
@@ -11,17 +11,19 @@ use crate::random::Rng;
 use crate::record::{History, Op, What};
 use std::collections::BTreeMap;
 
-/// Factor by which a lost request or an abandoned proposal can be slower than others.
+/// Factor by which a delay may be stretched for a call whose response is lost, so that the call can take effect after
+/// its client has timed out.
 const LATE_FACTOR: u64 = 20;
 
-/// A scheduled step of the generator.
+/// An action that the history generator has scheduled for a point in virtual time.
 #[derive(Clone, Copy)]
 enum Step {
     /// The client with this index sends its next call.
     Send(usize),
-    /// The call with this number advances inside the cluster.
+    /// The call with this number moves to its next processing stage, such as from proposed to committed.
     Advance(u64),
-    /// The call with this number times out if it is lost, and otherwise returns as soon as it is answered.
+    /// The call with this number returns to its client as soon as its response is ready. If its response is lost, it
+    /// times out instead.
     Return(u64),
     Fault,
 }
@@ -44,7 +46,7 @@ struct Scheduler<'a> {
     rng: Rng,
     cluster: FakeCluster<'a>,
     clients: FakeClients<'a>,
-    /// Pending steps, by time in microseconds and then by order of insertion.
+    /// Scheduled actions, ordered by time in microseconds and then by order of insertion.
     queue: BTreeMap<(u64, u64), Step>,
     steps_queued: u64,
     /// Calls that have not returned, or that may still take effect.
@@ -56,8 +58,8 @@ struct Scheduler<'a> {
     calls_sent: u64,
 }
 
-/// Generates the history for a seed. Also returns the order in which the answered calls, and the lost calls that took
-/// effect, were decided.
+/// Generates the history for a seed. Also returns the order in which the fake cluster executed the calls, including
+/// those that took effect although their response was lost.
 pub(crate) fn generate_with(seed: u64, options: &GeneratorOptions) -> (History, Vec<u64>) {
     let mut scheduler = Scheduler {
         options,
@@ -80,7 +82,7 @@ pub(crate) fn generate_with(seed: u64, options: &GeneratorOptions) -> (History, 
 }
 
 impl Scheduler<'_> {
-    /// Executes the setup calls one after another, and schedules the first steps.
+    /// Executes the setup calls one after another, and schedules each client's first call and the first fault.
     fn set_up(&mut self) {
         for op in self.clients.setup_ops() {
             let mut call = self.invoke(0, None, op, false);
@@ -127,7 +129,8 @@ impl Scheduler<'_> {
         200 + self.rng.below(most)
     }
 
-    /// Returns a random duration of `stages` stages of a call, in microseconds.
+    /// Returns a random time in microseconds for a call to pass through `stages` processing stages, such as proposal
+    /// and commit.
     fn stages_us(&mut self, stages: u64) -> u64 {
         self.cluster.rng.between(0, stages * self.options.stage_us)
     }
@@ -182,7 +185,8 @@ impl Scheduler<'_> {
         self.schedule(return_us, Step::Return(number));
     }
 
-    /// Advances a call by one stage, or through all stages if they take no time.
+    /// Moves a call to its next processing stage, such as from proposed to committed. If `stage_us` is 0, the call
+    /// passes through all its stages at once.
     fn advance(&mut self, number: u64) {
         let Some(call) = self.calls.get_mut(&number) else {
             return;
@@ -203,7 +207,8 @@ impl Scheduler<'_> {
         }
     }
 
-    /// Ends a call that is lost or answered, and lets its client continue. Checks any other call again later.
+    /// Returns a call to its client if its response is ready or lost, and schedules the client's next call. Otherwise
+    /// schedules another attempt.
     fn try_return(&mut self, number: u64) {
         let Some(&client) = self.waiting.get(&number) else {
             return; // A restart has already ended the call.
@@ -254,7 +259,8 @@ impl Scheduler<'_> {
         self.schedule_fault();
     }
 
-    /// Restarts a member. Its calls time out, and only those that it has already proposed can still take effect.
+    /// Restarts a member. The calls that it was handling time out, and only those that it has already proposed can
+    /// still take effect.
     fn restart(&mut self, member: u64) {
         let mut numbers = Vec::new();
         for call in self.calls.values_mut().filter(|call| call.member == member) {

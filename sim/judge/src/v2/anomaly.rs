@@ -7,8 +7,8 @@ use super::state::V2State;
 use crate::record::V2Ask;
 use std::collections::BTreeSet;
 
-/// A known cause of wrong v2 responses. The diagnosis tries to rule them out in this order, starting with those that
-/// need the most to happen.
+/// A known cause of wrong v2 responses. The diagnosis tries to rule out the variants in the order of their declaration,
+/// which starts with those that need the most conditions to occur.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Anomaly {
     LostChange,
@@ -57,13 +57,13 @@ impl Anomaly {
     }
 }
 
-/// Anomalies that the model accepts although they are violations.
+/// Kinds of wrong v2 behaviour that the model temporarily accepts, to test whether they explain a violation.
 #[derive(Default)]
 pub(super) struct ToleratedAnomalies(pub(super) BTreeSet<Anomaly>);
 
 impl ToleratedAnomalies {
-    /// Returns the state after a call whose response differs from the correct one, `expected`, if a tolerated anomaly
-    /// explains it.
+    /// Handles a call whose response, `answer`, differs from the correct one, `expected`. Returns the state after the
+    /// call if one of the tolerated anomalies explains the difference, and `None` otherwise.
     pub(super) fn tolerate(
         &self,
         state: &V2State,
@@ -146,7 +146,8 @@ impl ToleratedAnomalies {
     }
 }
 
-/// Returns the anomaly that occurs if the call is decided on the state `before` instead of `now`.
+/// Returns the kind of anomaly that occurs if a member authorises the call using the outdated auth state `before`
+/// instead of the current state `now`.
 fn classify_staleness(before: &V2Auth, now: &V2Auth, call: &V2Call) -> Anomaly {
     let password = |auth: &V2Auth| auth.users.get(&call.user).map(|user| user.password.clone());
     let passwords = password(before).zip(password(now));
@@ -163,8 +164,8 @@ fn classify_staleness(before: &V2Auth, now: &V2Auth, call: &V2Call) -> Anomaly {
     }
 }
 
-/// Returns the state after a call that was permitted, correctly or not, or `None` if its response is impossible. A
-/// stale member (`is_stale`) may also return older values.
+/// Executes a call that a member permitted, rightly or wrongly. Returns the resulting state, or `None` if the call's
+/// response is impossible. If `is_stale` is set, a read may also return an older value of its key.
 fn execute_permitted(
     state: &V2State,
     call: &V2Call,

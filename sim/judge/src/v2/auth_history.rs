@@ -1,7 +1,8 @@
-//! Earlier states of the v2 users and roles, on which a stale member may still decide.
+//! Earlier states of the v2 users and roles, which a lagging member may still use to authorise calls.
 //!
-//! Each etcd member decides on its own copy, which includes at least the changes that the member has answered itself. A
-//! change also rewrites a whole user or role as it was read just before, so it can undo a concurrent change.
+//! Each etcd member authorises calls with its own copy of the users and roles. That copy includes at least the changes
+//! that the member itself has acknowledged. In addition, a change reads a whole user or role and writes it back, so it
+//! can undo a concurrent change.
 
 use super::auth::V2Auth;
 use super::call::CompletedChanges;
@@ -18,7 +19,8 @@ pub(super) struct AuthHistory {
     uncertain: BTreeSet<GrantEntry>,
 }
 
-/// A single grant: a user and one of its roles, or a role and one of its key patterns.
+/// A single grant, as `(kind of holder, holder's name, granted item)`. The item is a role for a user, and a key pattern
+/// for a role.
 type GrantEntry = (GrantHolder, Text, Text);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -35,7 +37,8 @@ struct AuthSnapshot {
     auth: Arc<V2Auth>,
 }
 
-/// Comparing call numbers is enough, because the same changes in the same order produce the same states.
+/// Compares only the call numbers of the changes. That is enough, because the same changes in the same order produce
+/// the same auth states.
 impl PartialEq for AuthSnapshot {
     fn eq(&self, other: &AuthSnapshot) -> bool {
         self.change == other.change
@@ -71,7 +74,8 @@ impl AuthHistory {
         });
     }
 
-    /// Returns the earlier states that the call's member may still hold, oldest first.
+    /// Returns the outdated auth states that the member serving a call may still hold, oldest first. `context` lists
+    /// the changes that this member is known to have applied.
     pub(super) fn stale_states(&self, context: &CompletedChanges) -> impl Iterator<Item = &V2Auth> {
         let mut moments = self.snapshots.iter();
         let known = moments.rposition(|snapshot| context.on_member.contains(&snapshot.change));
@@ -81,8 +85,8 @@ impl AuthHistory {
             .map(|snapshot| &*snapshot.auth)
     }
 
-    /// Returns the auth state with all uncertain grants added (if `has_all` is true) or removed. Returns `None` if no
-    /// grant is uncertain.
+    /// Returns `now` with every uncertain grant added (if `has_all` is true) or removed. A grant is uncertain if a
+    /// concurrent change of its user or role may have overwritten it. Returns `None` if there is no such grant.
     pub(super) fn with_uncertain_grants(&self, now: &V2Auth, has_all: bool) -> Option<V2Auth> {
         let mut auth = (!self.uncertain.is_empty()).then(|| now.clone())?;
         for (kind, name, item) in &self.uncertain {

@@ -10,18 +10,20 @@ pub(super) struct V2Call {
     pub(super) user: Text,
     pub(super) password: Text,
     pub(super) request: V2Ask,
-    /// Auth changes that completed before the call. Set only when anomalies are tolerated.
+    /// Auth changes that completed before the call was sent. Set only while the cause of a violation is being
+    /// diagnosed.
     pub(super) context: Option<CompletedChanges>,
 }
 
 /// The changes of users and roles that had completed when a call was sent.
 #[derive(PartialEq)]
 pub(super) struct CompletedChanges {
-    /// Number of the call.
+    /// Number of the call that was sent after these changes had completed.
     pub(super) call: u64,
-    /// Changes that the call's member had answered itself, and therefore must have applied.
+    /// Call numbers of the auth changes that were acknowledged by the member serving this call. That member must have
+    /// applied them.
     pub(super) on_member: BTreeSet<u64>,
-    /// Changes that any member had answered.
+    /// Call numbers of the auth changes that any member had acknowledged.
     pub(super) anywhere: BTreeSet<u64>,
 }
 

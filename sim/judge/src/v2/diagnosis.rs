@@ -1,4 +1,4 @@
-//! Finds the anomalies that explain a v2 violation.
+//! Finds the known causes (anomalies), such as an outdated password, that explain a wrong v2 response.
 
 use super::anomaly::{Anomaly, ToleratedAnomalies};
 use super::model::V2Model;
@@ -6,14 +6,14 @@ use crate::linearizability::{Budget, History, check_briefly};
 use crate::verdict::VerdictKind;
 use std::collections::BTreeSet;
 
-/// Budget of the search for each candidate set of anomalies.
+/// Step and state limits of the linearizability check that is run for each candidate set of anomalies.
 const BUDGET: Budget = Budget {
     steps: 20_000,
     states: 20_000,
 };
 
-/// Returns the descriptions of a minimal set of anomalies that explains the responses. The list is empty if no such set
-/// is found.
+/// Finds a minimal set of known anomalies, such as an outdated password, that explains the wrong responses, and returns
+/// their descriptions. The list is empty if no such set is found.
 pub(super) fn diagnose(calls: &History<V2Model>) -> Vec<&'static str> {
     let explains = |tolerated: &BTreeSet<Anomaly>| {
         let rules = V2Model {

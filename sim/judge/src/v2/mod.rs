@@ -1,7 +1,7 @@
 //! Checks the responses of etcd's v2 API. Every response, including every rejection, must be correct at some point
 //! between the request and the response. Revoked access is therefore denied to every later request, on any member.
 //!
-//! Member records are not used: if a member decides on stale data, the error is visible to clients.
+//! The check uses only the clients' events, because clients can see the error whenever a member decides on stale data.
 
 mod anomaly;
 mod auth;
@@ -21,13 +21,13 @@ use call::{CompletedChanges, V2Call, V2Response};
 use model::V2Model;
 use std::collections::BTreeMap;
 
-/// The property that a wrong v2 response violates.
+/// Id of the property that a verdict reports for a wrong v2 response.
 const PROPERTY: &str = "P20";
 
 /// A history split into its v2 calls and all other events.
 pub(crate) struct SplitHistory {
     calls: Calls<V2Model>,
-    /// The v2 calls, each annotated with the auth changes that its member must have known.
+    /// The v2 calls, each annotated with the changes of users and roles that had completed before it was sent.
     calls_with_context: Calls<V2Model>,
     /// The member that each call was sent to.
     members: BTreeMap<u64, u64>,
@@ -71,8 +71,8 @@ pub(crate) fn split(history: &History) -> Option<SplitHistory> {
     })
 }
 
-/// Converts the v2 calls to a linearizability history whose positions are call numbers. If `with_context` is set, each call
-/// records the auth changes that had completed before it.
+/// Converts the v2 calls to the input of the linearizability checker, which then refers to them by call number. If
+/// `with_context` is set, each call also lists the auth changes that had completed before it was sent.
 fn read(history: &History, with_context: bool) -> Calls<V2Model> {
     let mut calls = Calls::counted_in("call");
     let mut pending: BTreeMap<u64, PendingV2Call> = BTreeMap::new();
@@ -155,7 +155,7 @@ fn is_unsent(outcome: &Outcome) -> bool {
     matches!(outcome, Outcome::Refused { message, .. } if message.starts_with("not sent: "))
 }
 
-/// Converts an outcome to a v2 response. Returns `None` if the outcome reveals nothing.
+/// Converts a call's outcome to a v2 response. Returns `None` if the outcome is unknown or the member was unavailable.
 fn answer(outcome: &Outcome) -> Option<V2Response> {
     match outcome {
         Outcome::Ok(reply) => match reply.kvs.first() {
@@ -170,7 +170,8 @@ fn answer(outcome: &Outcome) -> Option<V2Response> {
 }
 
 impl SplitHistory {
-    /// Checks that the v2 calls are linearizable, and names the anomalies that explain a violation.
+    /// Checks that the v2 calls are linearizable. For a violation, the verdict names the known causes that explain it,
+    /// such as an outdated password.
     pub(crate) fn check_v2(&self) -> Verdict {
         let verdict = check(&V2Model::default(), &self.calls);
         match verdict.kind {

@@ -12,7 +12,7 @@ use std::collections::BTreeSet;
 /// Linearizability model of the v2 API.
 #[derive(Default)]
 pub(super) struct V2Model {
-    /// Anomalies to accept. Empty except while the cause of a violation is diagnosed.
+    /// Kinds of wrong behaviour that the model accepts. Empty except while the cause of a violation is being diagnosed.
     pub(super) tolerated: ToleratedAnomalies,
 }
 

@@ -13,7 +13,8 @@ pub(super) struct V2State {
     pub(super) auth: V2Auth,
     /// All values that each key has had, newest last. Older values are kept because a watch may return them.
     pub(super) keys: BTreeMap<Text, Vec<Text>>,
-    /// Earlier auth states that stale members may still hold. Empty unless anomalies are tolerated.
+    /// Earlier auth states that lagging members may still hold. Empty except while the cause of a violation is being
+    /// diagnosed.
     pub(super) auth_history: AuthHistory,
 }
 
@@ -61,7 +62,7 @@ impl V2State {
         Some(V2Response::Done)
     }
 
-    /// Records the auth state from before a call, if the call changed it.
+    /// Adds the auth state in `before` to the list of earlier states, if `call` changed the auth state.
     pub(super) fn record_auth_change(&mut self, before: &V2State, call: &V2Call) {
         if let Some(context) = &call.context
             && self.auth != before.auth

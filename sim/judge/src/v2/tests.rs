@@ -15,7 +15,8 @@ fn history(calls: Vec<TestCall>) -> History {
     history_of(calls.collect(), (0, 0))
 }
 
-/// Builds a history from calls and the members that receive them. The call `late` returns only after the call `after`.
+/// Builds a history from calls, each paired with the member that receives it. Calls run one after another, except that
+/// call number `late` returns only after call number `after`.
 fn history_of(calls: Vec<(u64, TestCall)>, (late, after): (u64, u64)) -> History {
     let mut events = Vec::new();
     let mut last = None;
@@ -158,8 +159,8 @@ fn correct_responses_pass_and_wrong_responses_are_violations() {
     );
 }
 
-/// Asserts that the calls `more`, after a setup that every member has applied, cause a violation that names the anomaly
-/// `name`. The first of these calls returns only after `before` further calls.
+/// Asserts that the calls in `more` cause a violation whose verdict names the anomaly `name`. They run after setup
+/// calls that every member has applied. The first call in `more` stays in flight while the next `before` calls run.
 #[track_caller]
 fn assert_anomaly(more: Vec<(u64, TestCall)>, before: u64, name: &str) {
     let mut calls: Vec<(u64, TestCall)> = auth_setup()
@@ -308,7 +309,7 @@ fn stale_auth_setting_lost_change_and_torn_check_are_named() {
     assert_anomaly(torn, 2, name);
 }
 
-/// The member answered the revocation itself, so staleness cannot explain the response.
+/// The member that gives the wrong response had itself acknowledged the revocation, so stale data cannot be the cause.
 #[test]
 fn violation_without_a_known_cause_names_no_anomaly() {
     let mut calls = auth_setup();

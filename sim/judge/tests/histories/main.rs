@@ -1,15 +1,16 @@
 //! Checks histories in every supported Jepsen format against their expected verdicts.
 //!
-//! `examples/` holds small histories. If `GATEHOUSE_HISTORIES` names a folder with further histories and a
-//! `verdicts.tsv` (file name, tab, whether it is linearizable), those are checked too.
+//! `examples/` holds small histories. The environment variable `GATEHOUSE_HISTORIES` may name a folder with further
+//! histories, which are then checked too. That folder needs a `verdicts.tsv`, in which each line has a file name, a
+//! tab, and whether the history is linearizable.
 
 use gatehouse_judge::jepsen::{Format, Object, Recording};
 use gatehouse_judge::verdict::{Verdict, VerdictKind};
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
-/// File name, format, detected object type, and a fragment of the verdict's sentence, which is empty for a linearizable
-/// history.
+/// Example histories. Each tuple holds the file name, the format, the object type that must be detected, and text that
+/// the verdict must contain. The text is empty for a linearizable history.
 const EXAMPLES: [(&str, Format, Object, &str); 13] = [
     (
         "stale-read.edn",
@@ -98,7 +99,7 @@ fn each_example_gets_its_expected_verdict() {
     );
 }
 
-/// A change that an editor or a shell may make when it saves a text.
+/// A change that an editor or a shell may make when it saves a text file, such as converting the line endings.
 type TextTransform = fn(&str) -> String;
 
 #[test]

@@ -1,4 +1,4 @@
-//! The `fuzz` command: runs plans that are generated from seeds.
+//! The `fuzz` command: generates a random test plan from each seed and runs it.
 
 use super::result_handler::{FuzzResultHandler, report_run};
 use super::run::RunReporter;
@@ -18,7 +18,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 impl FuzzArgs {
-    /// Returns the seeds that this session runs.
+    /// Returns the seeds that this `fuzz` invocation runs.
     fn seed_sequence(&self) -> Result<SeedSequence, CommandError> {
         let seeds = match (self.seeds.given(), self.minutes) {
             (Some(seeds), _) => seeds,
@@ -32,7 +32,7 @@ impl FuzzArgs {
         Ok(SeedSequence::of(&seeds, self.shard))
     }
 
-    /// Returns the path of this session's results file.
+    /// Returns the path of the results file for this `fuzz` invocation.
     fn results_path(&self, args: &CheckedArgs) -> PathBuf {
         let shard = self.shard.map(|shard| format!("-{shard}"));
         let shard = shard.unwrap_or_default();
@@ -40,8 +40,8 @@ impl FuzzArgs {
         args.report.join(name)
     }
 
-    /// Opens the session's results file and, with `--resume`, returns the runs already in it. Sessions with a planted
-    /// bug or in reverse order have no results file.
+    /// Opens the results file of this `fuzz` invocation and, with `--resume`, returns the runs already in it. There is
+    /// no results file if a planted bug is enabled or the seeds run in reverse order.
     fn open_results<W: Write>(
         &self,
         seeds: SeedSequence,

@@ -20,14 +20,14 @@ use std::io;
 /// Exit status of a command. The discriminant is the process exit code, which scripts depend on.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum ExitStatus {
-    /// Success. With a planted bug: the bug was found.
+    /// Success: every run passed or, with `--bug`, the planted bug was detected as it should be.
     #[default]
     Expected = 0,
-    /// A safety violation was found. With a planted bug: the bug was not found.
+    /// A safety violation was found or, with `--bug`, the planted bug went undetected.
     Violation = 1,
     /// The input was invalid, or the output could not be written.
     Usage = 2,
-    /// A run made no progress.
+    /// The simulated cluster stopped making progress in a run.
     Stuck = 3,
     /// The same plan and seed produced different runs.
     Nondeterminism = 4,
@@ -47,8 +47,8 @@ impl ExitStatus {
         }
     }
 
-    /// Returns the more severe of two statuses. Those that cast doubt on all other results rank highest, and
-    /// `Undecided` is the mildest failure.
+    /// Returns the more severe of two exit statuses. `Usage` and `Nondeterminism` are the most severe, because they
+    /// make all other results unreliable. `Undecided` is the mildest failure.
     pub(crate) fn worse(self, other: ExitStatus) -> ExitStatus {
         let severity = |exit: ExitStatus| match exit {
             ExitStatus::Expected => 0,

@@ -36,7 +36,7 @@ struct PageLine<'p> {
     page: &'p Path,
 }
 
-/// Writes the HTML page for the history file `what`, or summarises `what` if it is a directory.
+/// Writes the HTML page for the history file at `path`. If `path` is a directory, summarises the results in it instead.
 ///
 /// # Errors
 /// Returns an error if the path holds neither a history nor fuzz results, or if the output cannot be written.
@@ -54,7 +54,8 @@ pub(crate) fn execute(
     Ok(ExitStatus::Expected)
 }
 
-/// Writes the HTML page next to the history file, and prints the verdict, the key events and the page's path.
+/// Writes the HTML page next to the history file, and prints the verdict, the most important events and the page's
+/// path.
 fn report_history(
     file: &Path,
     history: &History,
@@ -224,7 +225,7 @@ fn summarise_directory(
     })
 }
 
-/// Writes the page for the first of `runs` whose history is in `directory`.
+/// Writes the HTML report for the first of `runs` whose history file is in `directory`.
 fn report_first_stored(
     directory: &Path,
     runs: &[&StoredRunResult],

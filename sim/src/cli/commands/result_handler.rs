@@ -1,5 +1,5 @@
-//! Handles each result of a fuzz session: prints it, stores it, and minimises the first few failing plans for each
-//! property.
+//! Handles the result of each `fuzz` run: prints it, stores it, and minimises the first few failing plans for each
+//! violated property.
 
 use super::run::RunReporter;
 use super::shrink::{ShrinkOutcome, not_reproduced_message, shrink_and_save};
@@ -16,8 +16,8 @@ use std::collections::BTreeMap;
 use std::io::Write;
 use std::path::PathBuf;
 
-/// Maximum number of failing plans per property that a fuzz session minimises. Further ones most likely show the same
-/// bug.
+/// Maximum number of failing plans that `fuzz` minimises for each violated property. Further failures of that property
+/// most likely show the same bug.
 const SHRINKS_PER_PROPERTY_MAX: u32 = 3;
 
 /// Handler for the results of a fuzz session.
@@ -25,9 +25,10 @@ pub(super) struct FuzzResultHandler<'s> {
     session: &'s FuzzArgs,
     args: &'s CheckedArgs,
     results: Option<ResultsFile>,
-    /// Returns whether the session should stop. Minimisation polls it too, so that the session stops promptly.
+    /// Returns whether fuzzing should stop. The minimisation of a failing plan also polls this function, so that it
+    /// does not delay the stop.
     should_stop: &'s dyn Fn() -> bool,
-    /// Number of failing plans seen so far for each property.
+    /// Number of failing plans seen so far, by the id of the violated property.
     failures_by_property: BTreeMap<Option<String>, u32>,
 }
 
@@ -48,7 +49,8 @@ impl<'s> FuzzResultHandler<'s> {
         }
     }
 
-    /// Prints and stores the result of `run`. Minimises its plan if it is one of the first failures of its property.
+    /// Prints and stores the result of `run`. If the run is one of the first few to violate its property, also
+    /// minimises its plan.
     ///
     /// # Errors
     /// Returns an error if stdout or the report directory cannot be written.

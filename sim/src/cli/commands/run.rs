@@ -1,4 +1,4 @@
-//! The `run` command: runs scenarios on their pinned seeds or on the given seeds.
+//! The `run` command: runs scenarios on the seeds that their files list, or on the given seeds.
 
 use super::{CommandError, ExitStatus};
 use crate::cli::args::SeedArgs;
@@ -26,7 +26,8 @@ pub(crate) fn scenarios(files: &[PathBuf]) -> Result<Vec<Scenario>, CommandError
     })
 }
 
-/// Returns the seeds to run for `scenario`: those on the command line, otherwise its pinned seeds, otherwise seed 1.
+/// Returns the seeds to run for `scenario`: those on the command line, otherwise those that the scenario's file lists,
+/// otherwise seed 1.
 pub(crate) fn seeds(seed_args: &SeedArgs, scenario: &Scenario) -> Vec<u64> {
     match seed_args.given() {
         Some(range) => range.collect(),
@@ -121,7 +122,7 @@ pub(crate) struct RunReporter<'r, W: Write> {
     exit: ExitStatus,
     found_bugs: Vec<&'static str>,
     with_bug: bool,
-    /// Whether the runs together are expected to reach every delay window and coverage point.
+    /// Whether the runs together should reach every coverage point and every point where a delay can be injected.
     pub(crate) expects_full_coverage: bool,
 }
 
@@ -195,7 +196,8 @@ impl<'r, W: Write> RunReporter<'r, W> {
         Ok(history)
     }
 
-    /// Adds a run from an earlier session to the table and the exit status.
+    /// Adds a run from an earlier, resumed `fuzz` invocation to the results table, and includes its verdict in the exit
+    /// status.
     pub(crate) fn add_recorded_run(&mut self, run: &RunSummary<'_>) {
         self.exit = self.exit.worse(ExitStatus::of(run.verdict));
         self.table.add(run, self.jobs);
@@ -215,7 +217,8 @@ impl<'r, W: Write> RunReporter<'r, W> {
         Ok(())
     }
 
-    /// Prints a warning to stderr and raises the command's exit status to at least `exit`.
+    /// Prints a warning to stderr. The command's exit status becomes `exit` if that is more severe than the current
+    /// status.
     pub(crate) fn warn(&mut self, text: &str, exit: ExitStatus) {
         self.exit = self.exit.worse(exit);
         self.progress.suspend(|| print_stderr(text));

@@ -58,8 +58,8 @@ fn list(args: &CheckedArgs, out: &mut impl Write) -> Result<(), CommandError> {
     Ok(())
 }
 
-/// Writes each scenario to a file of the same name. An existing file is never overwritten, because the user may have
-/// edited it.
+/// Writes each scenario to `<name>.toml` in `directory`. An existing file is never overwritten, because the user may
+/// have edited it.
 fn export_to(
     directory: &Path,
     args: &CheckedArgs,

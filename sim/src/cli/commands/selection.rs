@@ -6,9 +6,9 @@ use gatehouse_sim::fuzz::Profile;
 use gatehouse_sim::plan::scenarios::{self, Scenario};
 use std::path::{Path, PathBuf};
 
-/// Plan and seed selected on the command line.
+/// Plan and seed that the command-line arguments select: an existing plan, or one to generate.
 pub(crate) enum SelectedPlan {
-    /// A single scenario or plan file, with the seed if one is known.
+    /// An existing plan, with the seed if one is known. The list holds the one scenario or plan file that was named.
     Scenarios(Vec<Scenario>, Option<u64>),
     /// A plan generated from a profile and a seed.
     Generated(Profile, u64),

@@ -21,7 +21,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// Result of minimising a plan, which is also the command's JSON output line.
+/// Summary of a minimised plan that was saved to a file. The `shrink` command prints it as text or as a JSON line.
 #[derive(Serialize)]
 pub(crate) struct SavedPlan {
     scenario: String,
@@ -29,8 +29,8 @@ pub(crate) struct SavedPlan {
     verdict: VerdictKind,
     property: Option<String>,
     bug: Option<&'static str>,
-    /// Number of client steps before minimisation, including repetitions. The next two fields count the steps and
-    /// faults that remain.
+    /// Number of client steps before minimisation, including repetitions. `shrunk_ops` and `shrunk_faults` count the
+    /// steps and faults that remain afterwards.
     steps: u64,
     pub(crate) shrunk_ops: u64,
     shrunk_faults: usize,
@@ -100,8 +100,11 @@ pub(crate) fn execute(
     Ok(ExitStatus::Expected)
 }
 
-/// Minimises `plan`, whose failing run is `failed`, until it is minimal or `should_stop` returns true. Saves the result in
-/// `scenarios/found`, or in the report directory if a planted bug was enabled or the source tree is not writable.
+/// Minimises a failing `plan` and saves the result. `failed` is the run in which the plan failed. Minimisation ends
+/// early if `should_stop` returns true.
+///
+/// The result is saved in `scenarios/found`. If a planted bug was enabled or the source tree is not writable, it is
+/// saved in the report directory instead.
 ///
 /// # Errors
 /// Returns an error if the plan or its history cannot be written.
@@ -148,7 +151,7 @@ pub(crate) fn shrink_and_save(
     }))
 }
 
-/// Returns the possible destinations of the minimised plan, in order of preference.
+/// Returns the directories and file names under which the minimised plan may be saved, in order of preference.
 fn destinations(plan: &Plan, failed: &Run, args: &CheckedArgs) -> Vec<PlanDestination> {
     let name = format!("{}-{}", plan.name, failed.seed);
     let bug = failed
@@ -165,7 +168,8 @@ fn destinations(plan: &Plan, failed: &Run, args: &CheckedArgs) -> Vec<PlanDestin
     vec![PlanDestination { directory, name }, beside_history]
 }
 
-/// Returns the message for a failure that did not reproduce. Such nondeterminism casts doubt on all other results.
+/// Returns the message for a failure that did not recur with the same plan and seed. This means that the simulator is
+/// nondeterministic, so its other results cannot be trusted either.
 pub(crate) fn not_reproduced_message(failed: &Run, plan_file: &Path) -> String {
     format!(
         "{} seed {}: the failure did not repeat with the same plan and seed, so the run is nondeterministic; the \

@@ -1,6 +1,6 @@
-//! The `twice` command: checks determinism by executing the same runs in two processes and comparing their trace
-//! hashes. One process has no log and executes one run at a time. The other has the full log and executes two at a
-//! time, in reverse order.
+//! The `twice` command: checks determinism by executing the same runs in two processes and comparing their trace hashes
+//! (a hash of all events of a run). One process has logging disabled and executes one run at a time. The other logs
+//! everything and executes two runs at a time, in reverse order.
 
 use super::{CommandError, ExitStatus};
 use crate::cli::args::SeedArgs;
@@ -14,12 +14,13 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-/// Settings of one of the two child processes. They differ in everything that must not affect a run.
+/// Settings of one of the two child processes that the `twice` command compares. The two processes differ in every
+/// setting that must have no effect on a run.
 struct ChildConfig {
     name: &'static str,
     jobs: &'static str,
-    /// Log filter. Formatting the log of every crate is the strictest test that logging has no effect on a run. The
-    /// output is discarded.
+    /// Log filter of the child process. One child formats the log lines of every crate, which is the strictest test
+    /// that logging has no effect on a run. The log output is discarded.
     log: &'static str,
     /// Whether to execute the runs in reverse order. State that a run leaves in its process must not affect the next
     /// run.
@@ -116,7 +117,7 @@ fn seed_arguments(seed_args: &SeedArgs) -> Vec<String> {
     }
 }
 
-/// Runs both child processes concurrently and returns their results. They share nothing but the processors.
+/// Runs both child processes concurrently and returns their results. The processes share no state.
 fn run_children(
     command_args: &[OsString],
     seeds: &[String],
@@ -232,7 +233,8 @@ fn print_mismatch(
 /// Number of matching trace lines to show before the first difference.
 const CONTEXT_LINES: usize = 5;
 
-/// Repeats the differing seed on its own in both processes, and prints the first trace line that differs.
+/// Reruns only the run whose trace hashes differed, in both child processes, and prints the first trace line that
+/// differs.
 fn print_first_difference(
     line: &ComparedRun,
     command_args: &[OsString],

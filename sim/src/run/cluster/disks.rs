@@ -41,7 +41,9 @@ impl Cluster {
         }
     }
 
-    /// Prepares a member's disk for a power cut that is followed by bit rot. See `SimDisk::expect_rot`.
+    /// Tells a member's disk that the next power cut will be followed by corruption (bit rot). The power cut then keeps
+    /// all writes to the member's commit counter, because a member cannot detect both faults together. See
+    /// `SimDisk::expect_rot`.
     pub(crate) fn expect_rot(&self, member: u64) {
         self.machine(member).disk().expect_rot();
     }
@@ -54,7 +56,8 @@ impl Cluster {
         ));
     }
 
-    /// Kills a member and wipes its disk. The member is then out of service, because its peers correctly reject it.
+    /// Kills a member and wipes its disk. The member takes no further part in the run, because its peers correctly
+    /// reject a member that has lost its data.
     pub(crate) fn lose_disk(&self, member: u64) {
         self.kill(member);
         let server = self.server(member);
@@ -71,7 +74,8 @@ impl Cluster {
         self.machine(member).start();
     }
 
-    /// Makes the `next` writes or syncs on a member's disk fail, or all of them if `next` is `None`.
+    /// Makes `operation` (writes or syncs) fail on a member's disk. `next` is the number of operations that fail; with
+    /// `None`, all of them fail.
     pub(crate) fn fail_disk(&self, member: u64, operation: DiskOperation, next: Option<u64>) {
         let count = next.map_or_else(|| "all".to_owned(), |next| format!("the next {next}"));
         let kind = match operation {

@@ -30,12 +30,13 @@ struct SimulatedMember {
     machine: Machine,
     /// Clock drift that the plan sets for this member, in parts per million.
     drift_ppm: i64,
-    /// Whether a power cut is scheduled on the member's disk and has not been handled yet.
+    /// Whether a power cut is scheduled to happen after a number of disk operations, and the member has not been killed
+    /// for it yet.
     power_cut_armed: AtomicBool,
     /// Whether the member takes no part in the run: its data is corrupt or lost (see `disks.rs`), it was removed from
     /// the cluster, or it is a spare that has not been started.
     out_of_service: Arc<AtomicBool>,
-    /// Whether the machine is a spare that has never been started.
+    /// Whether the machine is a spare (reserved for being added to the cluster later) that has never been started.
     spare: AtomicBool,
     /// Installed server version, encoded by `Version::number`.
     version: Arc<AtomicU32>,
@@ -50,12 +51,14 @@ pub(crate) struct Cluster {
     recorder: Recorder,
     latency: Span,
     loss: f64,
-    /// Whether the members' clock errors are recorded in the history. The checker needs them only for JWTs.
+    /// Whether the offset and drift of each member's clock are recorded in the history. The checker needs them only for
+    /// JWTs.
     records_clocks: bool,
 }
 
 impl Cluster {
-    /// Boots all initial members and leaves the spares powered off. Must be called inside the simulation.
+    /// Boots all initial members. Spare machines, which may be added to the cluster later, stay powered off. Must be
+    /// called inside the simulation.
     pub(crate) fn boot(plan: &Plan, seed: u64, recorder: &Recorder) -> Cluster {
         let handle = Handle::current();
         let addresses: Vec<IpAddr> = (1..=plan.cluster.machines()).map(address).collect();
@@ -101,7 +104,7 @@ impl Cluster {
         }
     }
 
-    /// Returns the number of member machines, including spares.
+    /// Returns the number of member machines, including the spares that may be added to the cluster later.
     pub(crate) fn size(&self) -> u64 {
         self.servers.len() as u64
     }
@@ -134,8 +137,8 @@ impl Cluster {
         machine.cut_power();
     }
 
-    /// Boots a member from its disk, cutting the power first if the member is still up. Does nothing if it is out of
-    /// service.
+    /// Boots a member from its disk, cutting the power first if the member is still up. Does nothing if the member is
+    /// out of service (removed, without usable data, or an unused spare).
     pub(crate) fn restart(&self, member: u64) {
         let machine = self.machine(member);
         if self.is_out_of_service(member) {
@@ -160,7 +163,8 @@ impl Cluster {
         installed.fetch_max(version.number(), Ordering::Relaxed);
     }
 
-    /// Starts a spare machine for the first time. Does nothing if the machine is not an unused spare.
+    /// Starts a spare machine, which is not an initial member of the cluster, for the first time. Does nothing if the
+    /// machine is not a spare or was started before.
     pub(crate) fn start_spare(&self, spare: u64) {
         let server = self.server(spare);
         if server.spare.swap(false, Ordering::Relaxed) {
@@ -169,12 +173,13 @@ impl Cluster {
         }
     }
 
-    /// Whether a member must serve clients after healing, that is, whether it is a voter and not out of service.
+    /// Whether a member must serve clients once all faults are healed. That is the case for a voter that is not out of
+    /// service (removed, without usable data, or never started).
     pub(crate) fn must_serve(&self, member: u64) -> bool {
         !self.is_out_of_service(member) && self.recorder.is_voter(member)
     }
 
-    /// Whether a member is a learner that must catch up after healing.
+    /// Whether a member is a learner that is in service, and so must catch up once all faults are healed.
     pub(crate) fn is_running_learner(&self, member: u64) -> bool {
         !self.is_out_of_service(member) && self.recorder.is_learner(member)
     }
@@ -313,10 +318,12 @@ impl Cluster {
         }
     }
 
-    /// Returns the disk and network counters that go into the trace hash.
+    /// Returns the counters of disk and network operations. They are added to the trace hash, which is used to detect
+    /// nondeterminism.
     ///
-    /// Disk contents are excluded, because redb marks unused pages only in builds with debug assertions, and all builds
-    /// must produce the same hash. The hashes recorded by the liveness check cover the contents of the stores.
+    /// Disk contents are not hashed, because all builds must produce the same hash and redb writes markers into unused
+    /// pages only in builds with debug assertions. The contents of the stores are covered by the state hashes that the
+    /// liveness check records.
     pub(crate) fn io_counters(&self) -> Vec<u64> {
         let disks = self.servers.iter().flat_map(|server| {
             let counters = server.machine.disk().counters();
@@ -326,7 +333,7 @@ impl Cluster {
     }
 }
 
-/// Converts an inclusive span of milliseconds to the half-open range that the network and disk simulators take.
+/// Converts an inclusive range of milliseconds to the half-open range that the network and disk simulators take.
 pub(crate) fn latency_range(span: Span) -> std::ops::Range<Duration> {
     Duration::from_millis(span.low)..Duration::from_millis(span.high) + Duration::from_micros(1)
 }
@@ -519,7 +526,8 @@ fn config(plan: &Plan, member: u64) -> Config {
     }
 }
 
-/// Returns the timeout that clients use for connecting and for keepalive pings. It is also the ping interval.
+/// Returns the duration that clients use as their connect timeout, their keepalive ping interval and their ping
+/// timeout.
 pub(crate) fn client_keepalive(plan: &Plan) -> Duration {
     KEEPALIVE.max(Duration::from_millis(3 * plan.round_trip_ms()))
 }

@@ -23,8 +23,8 @@ const HMAC_SECRET: &[u8] = b"everybody who verifies has it";
 /// Secret that no member trusts, used to sign forged tokens.
 const UNTRUSTED_SECRET: &[u8] = b"somebody else's";
 
-/// Message for `expect` on key operations. They cannot fail: a validated plan names a supported method, and the keys
-/// are constants.
+/// Panic message for loading the JWT signing keys and for signing with them. Neither can fail: a validated plan names a
+/// supported signing method, and the keys are constants.
 const KEYS_ARE_VALID: &str = "the built-in keys support every signing method that a plan may name";
 
 /// Returns the private and the public key for a signing method. HMAC methods have no public key.
@@ -38,7 +38,8 @@ fn keys(method: &str) -> (&'static [u8], Option<&'static [u8]>) {
     }
 }
 
-/// Returns the JWT configuration of `member`. A verify-only member gets no private key.
+/// Returns the JWT configuration of `member`. A member that the plan lists as `verify_only` gets no private key, so it
+/// cannot sign JWTs.
 pub(crate) fn for_member(config: &JwtConfig, member: u64) -> Jwt {
     let (private, public) = keys(&config.method);
     let signs = !config.verify_only.contains(&member);
@@ -54,7 +55,8 @@ struct JwtClaims {
     exp: u64,
 }
 
-/// Signs a JWT as an external issuer would, based on the auth revision from an AuthStatus response.
+/// Signs a JWT outside the cluster, as an external issuer would. The JWT claims the auth revision in `status`, plus the
+/// offset that `issue` specifies.
 pub(crate) fn issue(config: &JwtConfig, status: AuthStatus, issue: &ExternalJwt) -> String {
     let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
     let now = now.map_or(0, |now| now.as_secs());
@@ -83,8 +85,8 @@ pub(crate) fn issue(config: &JwtConfig, status: AuthStatus, issue: &ExternalJwt)
     token.expect(KEYS_ARE_VALID)
 }
 
-/// Decodes the claims of the JWT that `call` returned, without verifying the signature. Returns `None` for a simple
-/// token.
+/// Decodes the claims of `token` without verifying its signature. `call` is the number of the call that returned the
+/// token. Returns `None` if the token is not a JWT.
 pub(crate) fn decode(call: u64, token: &str, forged: bool) -> Option<Signed> {
     let mut parts = token.split('.');
     let (_, body, _) = (parts.next()?, parts.next()?, parts.next()?);

@@ -1,5 +1,5 @@
-//! Derives passwords from password ids. Plans and histories contain only the ids; members receive the derived
-//! passwords.
+//! Derives passwords from password ids such as `alice-1`. Plans and histories contain only the ids. Clients send the
+//! derived passwords to the members.
 
 use xxhash_rust::xxh3::xxh3_64;
 

@@ -1,5 +1,6 @@
-//! TLS certificates of a simulation: one shared by all members, which lists every machine's address, and one for each
-//! client CN. They are test data compiled into the binary, are valid from 2000 to 2100, and protect nothing.
+//! TLS certificates of a simulation. All members share one certificate, which lists every machine's address. Clients
+//! have one certificate per common name (CN). The certificates are test data compiled into the binary, are valid from
+//! 2000 to 2100, and protect nothing.
 
 use gatehouse::platform::{ClientTls, ServerTls, TlsPemData};
 use gatehouse::server::Tls;
@@ -27,8 +28,9 @@ pub(crate) fn for_member() -> Tls {
     }
 }
 
-/// Returns the TLS configuration of a client whose certificate has the CN `name`, or no CN for `None`. Any name other
-/// than `root`, `alice` and `bob` gets the certificate of an unknown user.
+/// Returns the TLS configuration of a client whose certificate has the common name (CN) `name`, or no CN for `None`.
+/// Certificates exist only for `root`, `alice` and `bob`. Any other name gets a certificate whose CN is an unknown
+/// user.
 pub(crate) fn for_client(name: Option<&str>) -> ClientTls {
     let texts = match name {
         Some("root") => texts!("root"),

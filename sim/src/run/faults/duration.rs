@@ -4,7 +4,8 @@ use crate::run::cluster::Cluster;
 use std::time::Duration;
 use tokio::time::sleep;
 
-/// Calls `begin` on a member. If the fault has a duration, waits for it to pass and then calls `end`.
+/// Injects a fault on `member` by calling `begin`. If the fault has a duration, waits that long and then undoes the
+/// fault by calling `end`.
 pub(super) async fn on_member(
     cluster: &Cluster,
     member: u64,

@@ -1,5 +1,5 @@
-//! Drops, delays or duplicates individual raft messages. Link faults cannot do this, because a connection delivers data
-//! at most once and in order.
+//! Drops, delays or duplicates individual raft messages. Faults of the network cannot do this, because a connection
+//! delivers data at most once and in order.
 
 use gatehouse::message_hooks::{MessageFate, decide};
 use gatehouse_clients::plan::MessageFaultRates;

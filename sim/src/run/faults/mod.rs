@@ -1,5 +1,5 @@
 //! Injects each fault of a plan at its scheduled time, and undoes the faults that have a duration. Every fault has its
-//! own RNG for its target and timing. Its effects are recorded in the history.
+//! own RNG to choose its target and timing. The effects of each fault are recorded in the history.
 
 mod disk;
 mod duration;
@@ -20,11 +20,11 @@ use tokio::time::sleep;
 /// Interval at which a fault that waits for an election polls for a new leader, in milliseconds.
 const LEADER_POLL_MS: u64 = 5;
 
-/// Maximum number of election timeouts that a partition waits for the isolated member's peers to elect a leader.
+/// Maximum time, in election timeouts, that a partition fault waits for the remaining members to elect a leader.
 const ELECTION_TIMEOUTS_MAX: u64 = 20;
 
-/// Time for which a slow link is open between two blocked periods, in milliseconds. It is long enough to flush the
-/// queued messages.
+/// Time for which a slow network link lets traffic through, in milliseconds. A slow link is simulated by alternately
+/// blocking and opening it. This time is long enough to flush the queued messages.
 const LINK_OPEN_MS: Span = Span { low: 1, high: 10 };
 
 /// Spawns one task per fault of the plan. Faults that are still active when the tasks are aborted are undone by
@@ -234,10 +234,10 @@ fn peers(cluster: &Cluster, member: u64) -> Vec<u64> {
 
 /// Partitions a member from its peers, waits until the peers have a leader, and heals the partition `duration` later.
 ///
-/// A fixed duration would not produce a conflicting log tail. If the partition heals before the election, no entries
-/// conflict. If it heals long after, the peers have written as many entries as the partitioned member holds, so no
-/// stale entry remains beyond the new ones. The wait for a leader is bounded, because other faults may prevent an
-/// election.
+/// The purpose is to leave the partitioned member with a conflicting log tail, which a fixed duration would not
+/// achieve. If the partition heals before the election, no log entries conflict. If it heals long after the election,
+/// the peers have written as many entries as the partitioned member holds, so every stale entry is simply overwritten.
+/// The wait for a leader is bounded, because other faults may prevent an election.
 async fn cut_peers(context: &RunContext, member: u64, duration: Option<Duration>) {
     let peers = peers(&context.cluster, member);
     let description = describe(&[member], &peers, Direction::Both);
@@ -258,7 +258,7 @@ async fn cut_peers(context: &RunContext, member: u64, duration: Option<Duration>
     }
 }
 
-/// Simulates slow links by delivering their traffic in bursts.
+/// Simulates slow network links by delivering their traffic in bursts.
 ///
 /// madsim has a single latency for all links, so each link is repeatedly blocked for `ms` and then opened briefly.
 /// Message order is preserved, as it must be on one connection.
@@ -304,7 +304,8 @@ fn describe(a: &[u64], b: &[u64], direction: Direction) -> String {
     format!("{} {arrow} {}", names(a), names(b))
 }
 
-/// Returns the directed links from group `a` to group `b`, plus the reverse links for `Direction::Both`.
+/// Returns the directed network links from the members in `a` to those in `b`, plus the reverse links for
+/// `Direction::Both`.
 fn links(a: &[u64], b: &[u64], direction: Direction) -> impl Iterator<Item = (u64, u64)> {
     let both = direction == Direction::Both;
     a.iter().flat_map(move |a| {

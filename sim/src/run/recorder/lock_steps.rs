@@ -1,6 +1,6 @@
-//! Records the steps that a member proposes on behalf of a client's lock or election call. Each step is authorised like
-//! the same call from that client. The history therefore shows it as a call by a separate pseudo-client, with an
-//! unknown outcome.
+//! Records the steps that a member proposes on behalf of a client's lock or election call. Each step is authorised as
+//! if the client had sent it as a call of its own. The history therefore shows the step as a call by a separate
+//! pseudo-client, with an unknown outcome.
 
 use super::{RecordedRun, parse_call_number};
 use gatehouse::state;
@@ -8,7 +8,8 @@ use gatehouse_judge::record::{Compare, Op, Operand, Outcome, What};
 use gatehouse_judge::text::Text;
 
 impl RecordedRun {
-    /// Records that `member` proposes `op` as one step of the lock or election call `call_id`.
+    /// Records that `member` proposes `op` to raft, as one of the steps that implement the client's lock or election
+    /// call `call_id`.
     pub(super) fn record_lock_step(
         &mut self,
         member: u64,
@@ -95,7 +96,8 @@ fn deletion(delete: &state::DeleteRange) -> Op {
     }
 }
 
-/// Converts a transaction comparison to its history form. Returns `None` if histories cannot represent it.
+/// Converts a compare condition of a transaction to the type used in histories. Returns `None` if histories cannot
+/// represent the condition.
 fn compare(compare: &state::Compare) -> Option<Compare> {
     let equals = match &compare.operand {
         state::Operand::Version(version) => Operand::Version(*version),

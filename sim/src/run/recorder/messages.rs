@@ -1,9 +1,10 @@
 //! Records the raft messages between members and whether they were delivered. The trace hash does not cover them, and
 //! recording them does not affect the run.
 //!
-//! Arrival is observed directly, but loss can be inferred only at the end of the run. A loss is attributed to the first
-//! outage that the message encountered. A connection survives an outage for up to [`CONNECTION_TIMEOUT`], so a message sent
-//! shortly before the outage can be lost with the connection.
+//! The arrival of a message is observed directly, but its loss can be inferred only at the end of the run. A loss is
+//! attributed to the first outage (a blocked network link or an unreachable member) that the message encountered. A
+//! connection survives an outage for up to [`CONNECTION_TIMEOUT`], so a message sent shortly before the outage can be
+//! lost with the connection.
 
 use super::members::MembershipTracker;
 use gatehouse::message_hooks::{MessageFate, MessageInfo};
@@ -16,8 +17,8 @@ use std::time::Duration;
 /// and takes about 50 megabytes of memory.
 const MESSAGES_MAX: usize = 500_000;
 
-/// Maximum number of groups of identical messages in one history event. It keeps each line of a history file within the
-/// reader's length limit.
+/// Maximum number of message groups in one history event, where a group holds identical raft messages. The limit keeps
+/// each line of a history file short enough for the parser to accept.
 const GROUPS_PER_EVENT: usize = 500;
 
 /// Time without traffic after which both ends close a peer connection.
@@ -28,7 +29,7 @@ const CONNECTION_TIMEOUT: Duration = PEER_KEEPALIVE
 /// A condition that prevents the delivery of raft messages. Members are identified by machine number, starting at 1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Outage {
-    /// The link from the first member to the second is blocked.
+    /// The network link from the first member to the second is blocked.
     LinkCut(u64, u64),
     /// All traffic to and from the member is blocked.
     Isolated(u64),
@@ -49,7 +50,7 @@ pub(super) struct MessageLog {
 struct SentMessage {
     at_us: u64,
     arrived_us: Option<u64>,
-    /// Whether a message fault dropped the message before it reached a connection.
+    /// Whether an injected fault dropped this individual message before it reached a connection.
     is_dropped: bool,
     info: MessageInfo,
 }
@@ -99,8 +100,8 @@ impl MessageLog {
         }
     }
 
-    /// Converts the message log to history events. There is always at least one event, which shows that messages were
-    /// recorded.
+    /// Converts the recorded raft messages to history events. It returns at least one event even without messages, so
+    /// that the history shows that message recording was enabled.
     pub(super) fn to_events(&self, end_us: u64, members: &MembershipTracker) -> Vec<What> {
         let mut groups: Vec<record::Messages> = Vec::new();
         let mut group_indexes = BTreeMap::new();

@@ -1,6 +1,6 @@
 //! Records the history of a run as it happens: client calls, events reported by members, and injected faults. The
-//! recorder also feeds the trace hash and tracks the current leader. It never waits or uses an RNG, because recording
-//! must not affect the run.
+//! recorder also updates the trace hash, which is used to detect nondeterminism, and tracks the current leader. It
+//! never waits or uses an RNG, because recording must not affect the run.
 
 mod lock_steps;
 mod members;
@@ -30,13 +30,13 @@ use votes::VoteTracker;
 
 /// Maximum number of events in one run: enough for more than a million calls, at about a gigabyte of memory.
 ///
-/// Further events are dropped and the verdict is "undecided", which bounds memory use and the checker's work. The limit
-/// for history files is higher.
+/// Further events are dropped and the verdict is "undecided". This bounds memory use and the checker's work. A history
+/// that is read from a file may have more events.
 pub(crate) const EVENTS_MAX: usize = 6_000_000;
 
 const _: () = assert!(EVENTS_MAX <= gatehouse_judge::history_file::EVENTS_MAX);
 
-/// Handle for recording the events of one run. Clones share the same record.
+/// Handle for recording the history of one run. Clones write to the same history.
 #[derive(Clone, Default)]
 pub(crate) struct Recorder(Arc<Mutex<RecordedRun>>);
 
@@ -45,9 +45,9 @@ pub(crate) struct Recorder(Arc<Mutex<RecordedRun>>);
 pub(crate) struct RecordedRun {
     /// Events of the history, in order.
     pub(crate) events: Vec<Event>,
-    /// Running trace hash of the run.
+    /// Hash of the run's events so far, used to detect nondeterminism.
     pub(crate) trace: TraceHasher,
-    /// Number of calls so far, which is also the number of the latest call.
+    /// Number of client calls so far. Calls are numbered from 1, so this is also the latest call's number.
     pub(crate) calls: u64,
     /// Virtual time of the last event.
     pub(crate) elapsed: Duration,
@@ -59,8 +59,8 @@ pub(crate) struct RecordedRun {
     pub(crate) unexpected_stops: Vec<(u64, StopReason, String)>,
     /// Raft votes cast by the members.
     pub(crate) votes: VoteTracker,
-    /// Client name and token of each lock or election call, keyed by call number. A member executes such a call as
-    /// several steps.
+    /// Client name and auth token of each lock or election call, keyed by call number. A member executes such a call as
+    /// several proposals, which are recorded with the same client and token.
     lock_calls: BTreeMap<u64, (Text, Option<u64>)>,
     /// Current cluster membership.
     members: MembershipTracker,
@@ -76,7 +76,8 @@ impl Recorder {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Starts keeping a text line for every input to the trace hash.
+    /// Starts keeping a text line for every event that is added to the trace hash, so that two diverging runs can be
+    /// compared.
     pub(crate) fn keep_trace(&self) {
         self.record().trace.keep_lines();
     }
@@ -93,14 +94,15 @@ impl Recorder {
         message_hooks::watch(is_kept.then(|| Box::new(self.clone()) as Box<dyn MessageObserver>));
     }
 
-    /// Records that a partition or outage starts to block raft messages.
+    /// Records the start of an outage that blocks raft messages: a blocked network link, or a member that is isolated,
+    /// down or paused.
     pub(crate) fn start_outage(&self, outage: Outage) {
         if let Some(messages) = &mut self.record().messages {
             messages.start_outage(now_us(), outage);
         }
     }
 
-    /// Records that a partition or outage no longer blocks raft messages.
+    /// Records the end of an outage, such as a network partition, that blocked raft messages.
     pub(crate) fn end_outage(&self, outage: Outage) {
         if let Some(messages) = &mut self.record().messages {
             messages.end_outage(now_us(), outage);
@@ -187,7 +189,7 @@ impl Recorder {
         index.unwrap_or(0)
     }
 
-    /// Adds numbers to the trace hash without recording an event in the history.
+    /// Adds numbers to the run's determinism hash (the trace hash) without recording an event in the history.
     pub(crate) fn add_to_trace(&self, values: &[u64]) {
         let mut record = self.record();
         for value in values {
@@ -365,8 +367,8 @@ impl Observer for MemberObserver {
     }
 }
 
-/// Converts a member's report about its log, a snapshot or a corruption check to a history event. Returns `None` for
-/// other reports.
+/// Converts a member's event about its raft log, a snapshot or a corruption check to a history event. Returns `None`
+/// for other kinds of event.
 fn storage_event(
     member: u64,
     event: &ObservedEvent<'_>,
@@ -444,8 +446,8 @@ impl RecordedRun {
     }
 }
 
-/// Parses the call id that a member reports into a call number. Returns `None` for an id that no simulated client
-/// assigned.
+/// Parses a call's `x-request-id`, as reported by a member, into the call's number. Returns `None` for an id that no
+/// simulated client assigned.
 fn parse_call_number(call: &str) -> Option<u64> {
     // Renewals on one keep-alive stream have ids of the form `FIRST/POSITION`, and consecutive call numbers.
     let (first, position) = call.split_once('/').unwrap_or((call, "0"));
@@ -537,7 +539,8 @@ fn expired_lease(op: &state::Op) -> Option<Box<LeaseNote>> {
     }
 }
 
-/// Returns the tokens that a token refresh or expiry refers to. The list is empty for other operations.
+/// Returns the auth tokens that `op` refreshes or expires, in the form used in histories. The list is empty for other
+/// operations.
 fn token_notes(op: &state::Op) -> Vec<TokenNote> {
     let note = |key: &TokenKey, refresh_count| TokenNote {
         login_index: key.index,

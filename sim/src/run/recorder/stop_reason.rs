@@ -1,4 +1,5 @@
-//! Classifies the error with which a member stopped, as far as the verdict depends on it.
+//! Classifies the error with which a member stopped. It distinguishes only the categories that matter for the run's
+//! verdict.
 
 use gatehouse::node::MemberError;
 use gatehouse::server::ServerError;

@@ -2,9 +2,10 @@
 //! produce the same hash in any process, at any log level, and alongside any number of other runs. Otherwise the run is
 //! not deterministic.
 //!
-//! The hash covers the history's events, each with its virtual time in nanoseconds, and some data that is not in the
-//! history: published views, the message count at each event, disk counters and the final state of the RNG. Any
-//! difference in a random value, message or disk operation soon shifts a timestamp. Log output is not hashed.
+//! The hash covers the history's events, each with its virtual time in nanoseconds. It also covers some data that is
+//! not in the history: the points at which members make new state visible to readers, the number of network messages
+//! sent before each event, disk counters and the final state of the RNG. Any difference in a random value, message or
+//! disk operation soon shifts a timestamp. Log output is not hashed.
 
 use serde::Serialize;
 use std::io;

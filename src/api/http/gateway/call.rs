@@ -12,7 +12,8 @@ use tonic::{Extensions, Request};
 /// HTTP headers that are forwarded as gRPC metadata under the same name.
 const FORWARDED_HEADERS: [&str; 3] = ["authorization", "grpc-timeout", "x-request-id"];
 
-/// Prefix that marks any other HTTP header for forwarding as gRPC metadata. The prefix is removed.
+/// Prefix of HTTP headers that are forwarded as gRPC metadata, in addition to `FORWARDED_HEADERS`. The prefix is
+/// removed from the name.
 const METADATA_PREFIX: &str = "grpc-metadata-";
 
 /// A gateway request to forward: the gRPC method, the services that implement it, and the client's metadata.

@@ -24,8 +24,9 @@ pub(super) fn from_json(
         .map_err(|error| Status::invalid_argument(error.to_string()))
 }
 
-/// Decodes a JSON body after removing unknown fields. `prost-reflect` can skip unknown fields itself, but it then also
-/// maps a misspelt enum name to the first value: `WRITEONLY` would become a read permission.
+/// Decodes a JSON body after removing unknown fields. The option of `prost-reflect` to skip unknown fields is not used,
+/// because it also maps a misspelt enum name to the enum's first value: a permission type `WRITEONLY` would become a
+/// read permission.
 fn decode_known_fields(
     descriptor: MessageDescriptor,
     body: &[u8],

@@ -1,5 +1,5 @@
-//! JSON error responses of the gateway. The field names differ between etcd releases and existing clients rely on both
-//! sets, so both are included.
+//! JSON error responses of the gateway. etcd releases differ in the field names of an error, and existing clients rely
+//! on both sets of names, so each response includes both.
 
 use crate::api::grpc::http_status;
 use crate::api::http::response::json;

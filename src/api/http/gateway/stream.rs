@@ -61,12 +61,12 @@ async fn start_stream(call: GatewayCall, body: Body) -> Result<JsonLineStream, S
     })
 }
 
-/// State of the request stream: the request reader, and the channel on which a read error is reported. `None` after an
-/// error.
+/// State for reading a stream of requests: the request reader, and the channel on which a read error is reported. The
+/// state is `None` after an error.
 type ReaderState = Option<(RequestReader, oneshot::Sender<Status>)>;
 
-/// Returns the next request of the stream. A request that cannot be read aborts the stream, after the responses to
-/// earlier requests.
+/// Returns the next request of the stream. If a request cannot be read, the call is aborted once the responses to
+/// earlier requests have been sent.
 async fn next_request(state: ReaderState) -> Option<(RequestItem, ReaderState)> {
     let (mut requests, error_sender) = state?;
     match requests.next().await {

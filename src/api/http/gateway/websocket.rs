@@ -1,5 +1,5 @@
 //! The JSON gateway over WebSockets, which browsers use for streaming calls. Each WebSocket message holds one request
-//! or one response. A web page cannot set headers, so it passes its token as a subprotocol name.
+//! or one response. A web page cannot set headers on a WebSocket, so it passes its auth token as a subprotocol name.
 
 use super::call::GatewayCall;
 use super::dispatch::dispatch_call;
@@ -27,8 +27,8 @@ use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::protocol::{Role, WebSocketConfig};
 use tokio_tungstenite::tungstenite::{Message, Utf8Bytes};
 
-/// Subprotocol that a page lists before its token. Browsers require the server to accept one of the listed
-/// subprotocols, and the server accepts this one.
+/// WebSocket subprotocol name that a web page lists first, followed by its auth token as a second name. Browsers
+/// require the server to accept one of the listed subprotocols, and the server accepts this one.
 const BEARER: &str = "Bearer";
 
 /// Maximum number of received requests that are buffered until the call reads them.
@@ -79,7 +79,8 @@ fn accept_key(key: Option<&HeaderValue>) -> String {
     BASE64_STANDARD.encode(digest(&SHA1_FOR_LEGACY_USE_ONLY, &text))
 }
 
-/// Copies the token from the WebSocket subprotocol list to the `Authorization` header, where other clients put it.
+/// Copies the auth token from the WebSocket subprotocol list to the `Authorization` header, where non-browser clients
+/// put it.
 pub(super) fn with_token(mut headers: HeaderMap) -> HeaderMap {
     let token = protocols(&headers).find(|word| *word != BEARER);
     if let Some(token) = token.and_then(|token| HeaderValue::from_str(token).ok()) {

@@ -1,5 +1,5 @@
-//! Errors of the v2 API, with etcd's error codes, texts and HTTP statuses. Errors of key requests have a different JSON
-//! format from all others.
+//! Errors of the v2 API, with etcd's error codes, texts and HTTP statuses. Errors of `/v2/keys` requests have a
+//! different JSON format from those of the other endpoints.
 
 use super::json::json_line_response;
 use crate::api::http::response;
@@ -20,7 +20,8 @@ pub(super) struct KeysError {
     index: u64,
 }
 
-/// etcd's error codes for invalid request parameters start here. This one is for an empty `prevValue`.
+/// etcd's v2 error code for an empty `prevValue` parameter. It is the first of the codes for invalid request
+/// parameters.
 pub(super) const PREVIOUS_VALUE_REQUIRED: u16 = 201;
 pub(super) const TTL_NOT_A_NUMBER: u16 = 202;
 pub(super) const INDEX_NOT_A_NUMBER: u16 = 203;
@@ -118,7 +119,7 @@ impl From<KeyError> for KeysError {
     }
 }
 
-/// Builds an error response in the format of all v2 endpoints except `/v2/keys`.
+/// Builds an error response in the JSON format that all v2 endpoints except `/v2/keys` use.
 pub(super) fn error_message(status: StatusCode, message: &str) -> Response {
     response::json(status, &json!({ "message": message }))
 }

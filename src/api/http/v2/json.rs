@@ -13,7 +13,8 @@ pub(super) fn json_line_response(status: StatusCode, value: &Value) -> Response 
     (status, headers, format!("{value}\n")).into_response()
 }
 
-/// Encodes a change event. `previous` says whether the client may see the previous node.
+/// Encodes a v2 change event as JSON. `previous` says whether the client may see the key's state before the change
+/// (`prevNode`).
 pub(super) fn event(api: &Api, event: &Event, previous: bool) -> Value {
     let is_removal = event.action.is_removal();
     let mut encoded = json!({
@@ -38,7 +39,7 @@ pub(super) fn action_name(action: Action) -> &'static str {
     }
 }
 
-/// Encodes the result of a read.
+/// Encodes the result of a v2 GET request, a key or a directory tree, as JSON.
 pub(super) fn get_result(api: &Api, tree: &NodeListing) -> Value {
     json!({ "action": "get", "node": listing(api, tree) })
 }

@@ -180,8 +180,8 @@ impl V2Handler {
         ))
     }
 
-    /// Builds the response of a watch. The headers are sent immediately. The body carries the first change or, for a
-    /// streaming watch, one line per change.
+    /// Builds the HTTP response for a v2 watch. The headers are sent immediately. The body carries the first change or,
+    /// for a streaming watch, one line per change.
     fn watch_response(
         &self,
         (watch, indexes): (V2Watch, V2ResponseIndexes),
@@ -204,7 +204,8 @@ impl V2Handler {
     }
 }
 
-/// Parses an optional boolean parameter whose name etcd does not quote in the error message.
+/// Parses an optional boolean parameter. If the value is invalid, the error message gives the parameter's name without
+/// quotes, as etcd does for some parameters.
 fn optional_bool_unquoted(form: &FormParams, name: &str) -> Result<Option<bool>, KeysError> {
     let invalid = |_| KeysError::new(INVALID_FIELD, format!("invalid value for {name}"));
     form.optional_bool(name).map_err(invalid)

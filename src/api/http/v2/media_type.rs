@@ -1,9 +1,10 @@
-//! Validates the `Content-Type` header the way etcd does. A malformed header makes the request invalid, whatever type
-//! it names.
+//! Validates the `Content-Type` header the way etcd does. A malformed header makes the request invalid, regardless of
+//! the media type that it names.
 
 use std::collections::BTreeMap;
 
-/// Returns the media type in a lower-case `Content-Type` header. Parameters are only checked for syntax.
+/// Parses a `Content-Type` header that is already in lower case, and returns its media type. Parameters are only
+/// checked for syntax.
 ///
 /// # Errors
 /// Returns etcd's error text if the header is malformed.

@@ -47,7 +47,7 @@ pub(super) fn routes(api: Arc<Api>, auth: V2Auth) -> Router {
         .with_state(v2)
 }
 
-/// Middleware that delays a request until the starting member has caught up with the cluster.
+/// Middleware that delays requests while the member is starting, until it has caught up with the cluster.
 async fn hold_until_caught_up(
     State(v2): State<V2Handler>,
     request: Request,

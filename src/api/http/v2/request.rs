@@ -19,7 +19,8 @@ use std::sync::Arc;
 #[derive(Clone)]
 pub(super) struct V2Handler {
     pub(super) api: Arc<Api>,
-    /// Authorisation mode: whether permissions are checked at apply or on the receiving member.
+    /// Where permissions are checked: when the log entry is applied, or earlier on the member that receives the
+    /// request.
     pub(super) auth: V2Auth,
 }
 
@@ -46,7 +47,8 @@ impl V2Handler {
 }
 
 impl V2Handler {
-    /// Builds the error response for a request about users or roles. A 401 response omits the cluster id.
+    /// Builds the error response for a request about v2 users or roles. A 401 response omits the `x-etcd-cluster-id`
+    /// header.
     pub(super) fn auth_failure_response(&self, error: &V2Error) -> Response {
         let response = auth_error_response(error);
         match response.status() {

@@ -182,7 +182,8 @@ impl V2Handler {
         Ok(response::json(status, &encoded))
     }
 
-    /// Rejects an invalid body. Only administrators see the reason. Other callers get the permission error.
+    /// Rejects a request with an invalid body. Administrators get the reason in `text`, and other callers get a
+    /// permission error.
     async fn reject_invalid_body(
         &self,
         context: &V2RequestContext,

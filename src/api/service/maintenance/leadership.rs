@@ -9,7 +9,7 @@ use crate::state::{AuthRequirement, MemberRole};
 impl Api {
     /// Transfers leadership, and responds once this member sees the target as the leader. This member must be the
     /// current leader. As in etcd (`server/etcdserver/api/v3rpc/maintenance.go`), the caller's permission is checked
-    /// before leadership.
+    /// first, and only then whether this member is the leader.
     pub(in crate::api) async fn move_leader(
         &self,
         call: &Call,

@@ -22,7 +22,7 @@ use tokio::time::{Instant, sleep};
 /// Maximum number of backup bytes in one response message. Clients may not accept larger messages.
 const CHUNK_BYTES: usize = 64 << 10;
 
-/// Number of election timeouts that a backup waits for a quorum while auth is disabled. After that, the member backs up
+/// Time that a backup waits for a quorum while auth is disabled, in election timeouts. After that, the member backs up
 /// its local state.
 const QUORUM_WAIT_ELECTIONS: u32 = 3;
 
@@ -72,12 +72,12 @@ impl BackupChunks {
 }
 
 impl Api {
-    /// Returns the version that this member supports.
+    /// Returns the newest Gatehouse version that this member supports.
     pub(in crate::api) fn version(&self) -> Version {
         self.node.version()
     }
 
-    /// Returns the cluster version, which all members support, as known to this member.
+    /// Returns the cluster version as known to this member. It is the newest version that all members support.
     pub(in crate::api) fn cluster_version(&self) -> Version {
         self.node.view().state.version()
     }
@@ -127,7 +127,8 @@ impl Api {
         })
     }
 
-    /// Checks after a ReadIndex that the caller passes `gate`, and returns the view on which the check was made.
+    /// Waits for a ReadIndex, then checks that the caller meets the requirement `gate`. Returns the read view (the
+    /// state at one applied index) against which the check was made.
     async fn authorise_admin(
         &self,
         call: &Call,
@@ -170,8 +171,8 @@ impl Api {
         }
     }
 
-    /// Makes one attempt to start a backup. Returns `None` if auth was enabled after the permission check, which must
-    /// then be repeated with a quorum.
+    /// Makes one attempt to start a backup. Returns `None` if auth was enabled after the permission check. The caller
+    /// must then try again, so that the permission is checked with a quorum read.
     async fn try_snapshot(&self, call: &Call) -> Result<Option<BackupChunks>, ApiError> {
         let view = self.view_for_backup(call).await?;
         let ResolvedCaller { caller, view } = self.resolve(call, view).await?;
@@ -199,10 +200,11 @@ impl Api {
         }))
     }
 
-    /// Returns the view on which the permission for a backup is checked.
+    /// Returns the read view (the state at one applied index) against which the permission for a backup is checked.
     ///
-    /// While auth is disabled, any client may read the local state, so the survivors of a lost quorum can still provide
-    /// a backup. While auth is enabled, only a quorum read can confirm that the caller's credential is still valid.
+    /// While auth is disabled, any client may read the local state, so the remaining members can still provide a backup
+    /// after the cluster has lost its quorum. While auth is enabled, only a quorum read can confirm that the caller's
+    /// credential is still valid.
     async fn view_for_backup(&self, call: &Call) -> Result<Arc<View>, ApiError> {
         let local = self.node.view();
         if local.state.auth_enabled() {
@@ -225,8 +227,8 @@ impl Api {
         }
     }
 
-    /// Returns a single hash of the keys and the auth state, for comparing members. It is not comparable with etcd's
-    /// hash.
+    /// Returns a single hash of the key-value data and the auth state, for comparing members. It is not comparable with
+    /// etcd's hash.
     pub(in crate::api) async fn hash(
         &self,
         call: &Call,
@@ -242,7 +244,8 @@ impl Api {
         })
     }
 
-    /// Returns hashes of the keys and the auth state, all computed at one applied index, for comparing members.
+    /// Returns hashes of the key-value data and the auth state, all computed at one applied index, for comparing
+    /// members.
     pub(in crate::api) async fn hash_kv(
         &self,
         call: &Call,

@@ -1,5 +1,5 @@
 //! Metrics for gRPC calls, with the names that Go's gRPC middleware uses. Every method and status code is exported from
-//! the start, so that rates are correct from the first failure on.
+//! startup, even with a count of 0, so that a rate query also sees the first failure.
 
 use super::Api;
 use crate::metrics::{CODES, METHODS, MetricsPage, labels};

@@ -17,11 +17,12 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};
 
-/// TTL in seconds of the lease that is granted to a client that supplies none. The value is etcd's. The lease is
-/// renewed only while the call waits.
+/// TTL in seconds of the lease that the server grants when a Lock or Campaign request has no lease. The value is the
+/// same as in etcd. The server renews this lease only while the call waits.
 const IMPLICIT_LEASE_TTL: i64 = 60;
 
-/// Interval at which a waiting call renews the lease that was granted for it.
+/// Interval at which a waiting Lock or Campaign call renews the lease that the server granted because the request had
+/// none.
 const IMPLICIT_LEASE_RENEW_INTERVAL: Duration = Duration::from_secs(20);
 
 /// A request to acquire a lock or to campaign in an election.
@@ -34,7 +35,7 @@ pub(super) struct AcquireRequest {
     pub(super) lease: i64,
 }
 
-/// A held lock or won election: the client's queue key and its lease.
+/// A lock that a client holds, or an election that it has won, identified by the client's key and that key's lease.
 pub(super) struct AcquiredLock {
     pub(super) header: ResponseHeader,
     pub(super) key: Bytes,
@@ -43,15 +44,15 @@ pub(super) struct AcquiredLock {
     pub(super) lease: i64,
 }
 
-/// The result of an acquire task, with a channel on which the RPC handler confirms receipt. The channel is dropped
-/// unused if the client has just disconnected.
+/// Message from the task that waits for a lock to the RPC handler: the result, and a channel on which the handler
+/// confirms receipt. If the client has just disconnected, the channel is dropped without a confirmation.
 struct AcquireReply {
     result: Result<AcquiredLock, ApiError>,
     receipt: oneshot::Sender<()>,
 }
 
-/// Sends the result to the RPC handler. Returns whether the handler received it, which it does not if the client has
-/// disconnected.
+/// Sends the result of a lock wait to the RPC handler and returns whether the handler received it. Returns false if the
+/// client has disconnected.
 async fn send_reply(
     reply: oneshot::Sender<AcquireReply>,
     result: Result<AcquiredLock, ApiError>,
@@ -153,8 +154,8 @@ impl AcquireTask {
         Ok(self.api.lease_grant(&self.call, request).await?.id)
     }
 
-    /// Waits until the entry is first and sends the result. Returns true if the client did not get the lock, so that
-    /// the entry must be removed.
+    /// Waits until `entry` is first in the lock's queue and sends the result to the RPC handler. Returns true if the
+    /// client did not get the lock; `entry` must then be removed from the queue.
     async fn wait_and_reply(
         &self,
         entry: &QueueEntry,
@@ -184,7 +185,7 @@ impl AcquireTask {
         !send_reply(reply, result).await || has_failed
     }
 
-    /// Waits until the entry is first in the queue, and confirms that with a quorum read.
+    /// Waits until `entry` is first in the lock's queue, and confirms that with a linearizable read.
     async fn wait_until_first(&self, entry: &QueueEntry) -> Result<ResponseHeader, ApiError> {
         let api = &self.api;
         loop {
@@ -240,7 +241,8 @@ impl AcquireTask {
         }
     }
 
-    /// Keeps renewing the lease that was granted for the call, even if the client's token becomes invalid.
+    /// Keeps renewing the lease that the server granted for this lock wait, if any. Renewal continues even if the
+    /// client's token becomes invalid.
     async fn renew(&self, granted: Option<i64>) -> Infallible {
         let Some(lease) = granted else {
             return pending().await;

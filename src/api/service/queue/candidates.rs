@@ -4,7 +4,7 @@ use crate::pb::mvccpb::{Event, KeyValue, event::EventType};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 
-/// The candidates of an election by key, and the leader that was last reported to the observing client.
+/// Tracks the candidates of an election, indexed by key, and the leader that was last reported to an `Observe` client.
 #[derive(Default)]
 pub(super) struct Candidates {
     keys: BTreeMap<Bytes, KeyValue>,
@@ -21,8 +21,8 @@ impl Candidates {
         }
     }
 
-    /// Applies watch events, which must be in order and cover whole revisions. Returns each new leader and each newly
-    /// proclaimed value, in order.
+    /// Updates the candidates from watch events, which must be in order and cover whole revisions. Returns the leader's
+    /// key-value pair for each change of leader and each newly proclaimed value, in order.
     pub(super) fn apply_events(&mut self, events: Vec<Event>) -> Vec<KeyValue> {
         let mut updates = Vec::new();
         let mut events = events.into_iter().peekable();
@@ -43,8 +43,8 @@ impl Candidates {
         updates
     }
 
-    /// Returns the current leader and marks it as reported, or `None` if there is no leader or it was already reported
-    /// with this value.
+    /// Returns the election's current leader and remembers that it has been reported. Returns `None` if there is no
+    /// leader, or if the same leader and value were already reported.
     pub(super) fn take_leader_update(&mut self) -> Option<KeyValue> {
         let leader = self.keys.values().min_by_key(|kv| kv.create_revision)?;
         let reported = Some((leader.key.clone(), leader.mod_revision));

@@ -105,8 +105,8 @@ impl Api {
         })
     }
 
-    /// Executes `op` if the leader's key still has the create revision with which it was elected. Also returns whether
-    /// it does.
+    /// Executes `op` only if `leader` still leads the election, that is, if its key still has the same create revision.
+    /// The returned flag is whether `op` was executed.
     async fn execute_if_leader(
         &self,
         call: &Call,

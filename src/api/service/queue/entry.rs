@@ -20,8 +20,8 @@ pub(super) struct QueueEntry {
     pub(super) key: Bytes,
     /// Revision at which the key was created.
     pub(super) create_revision: i64,
-    /// Revision at which this call wrote the key. It is `None` if the same lease already held the lock, in which case
-    /// this call must not delete the key.
+    /// Revision at which the current Lock or Campaign call wrote the key. It is `None` if the same lease already held
+    /// the lock, in which case the call must not delete the key.
     written_revision: Option<i64>,
 }
 
@@ -51,7 +51,7 @@ fn entry_key(queue: &RawRange, lease: i64) -> Bytes {
     [&queue.key, id.as_bytes()].concat().into()
 }
 
-/// Returns a comparison that holds if `key` still has the given create revision.
+/// Returns a transaction condition that is true if `key` still has the create revision `revision`.
 pub(super) fn created_at(key: &Bytes, revision: i64) -> Compare {
     Compare {
         range: RawRange::single(key),
@@ -61,8 +61,8 @@ pub(super) fn created_at(key: &Bytes, revision: i64) -> Compare {
 }
 
 impl QueueEntry {
-    /// Returns the entry's position in its queue. It makes no permission check, because a caller that may wait in a
-    /// queue may also read it.
+    /// Returns this entry's position in its lock or election queue. No permission is checked, because a caller that may
+    /// wait in a queue may also read it.
     ///
     /// # Errors
     /// Returns an error if reading from the store fails.
@@ -91,11 +91,11 @@ impl QueueEntry {
 }
 
 impl Api {
-    /// Adds an entry for `lease` to the queue, or reuses the lease's existing entry. Also returns the response header
-    /// if the entry is first in the queue.
+    /// Adds an entry for `lease` to a lock or election queue, or reuses the lease's existing entry. Returns the entry,
+    /// and also the response header if the entry is first in the queue.
     ///
-    /// The key is written even if it exists. An earlier call of the same client may be about to delete it, and does so
-    /// only if the key has not been written since.
+    /// The entry's key is rewritten even if it exists. An earlier call of the same client may be about to delete the
+    /// key, and the new write cancels that deletion.
     ///
     /// # Errors
     /// Returns any error from the underlying transaction.
@@ -151,9 +151,9 @@ impl Api {
         Ok((entry, is_first.then_some(header)))
     }
 
-    /// Deletes the entry of a client that has stopped waiting, unless a later call has taken the entry over. It retries
-    /// until the deletion is applied or rejected, because the entry would otherwise block later waiters for the
-    /// lifetime of its lease.
+    /// Deletes the queue entry of a client that has stopped waiting for a lock or election, unless a later call has
+    /// reused the entry. Retries until the deletion is applied or rejected, because a leftover entry would block later
+    /// waiters until its lease expires.
     pub(super) async fn leave_queue(&self, call: &Call, caller: &Caller, entry: &QueueEntry) {
         let Some(written) = entry
             .written_revision
@@ -181,9 +181,9 @@ impl Api {
         .await;
     }
 
-    /// Proposes `op` repeatedly until it is applied or definitely rejected. Before each attempt, `caller` derives the
-    /// identity from the current view. `call` is the client call that `op` belongs to, or `None` for an internal
-    /// operation.
+    /// Proposes `op` repeatedly until it is applied or definitely rejected. Before each attempt, the `caller` closure
+    /// computes the identity to propose as from the member's current state. `call` is the client call that `op` belongs
+    /// to, or `None` for an internal operation.
     pub(super) async fn propose_until_applied(
         &self,
         call: Option<&Call>,

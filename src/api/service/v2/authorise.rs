@@ -9,8 +9,9 @@ use crate::state::v2::{AuthChange, AuthChangeResponse, Caller, Command, Op, Scop
 use std::sync::Arc;
 
 impl Api {
-    /// Authorises a write on this member and returns a command that apply executes without further permission checks.
-    /// For an auth change, it also returns the response for the client.
+    /// Authorises a v2 write on the member that received it. Returns a command that the state machine executes without
+    /// further permission checks. For a change to users, roles or the auth setting, it also returns the response for
+    /// the client.
     pub(super) async fn v2_authorise_on_receiver(
         &self,
         context: &V2RequestContext,
@@ -48,8 +49,9 @@ impl Api {
         Ok((preauthorised(Op::Store(plan.writes)), Some(plan.answer)))
     }
 
-    /// Authorises a v2 read and returns the caller and the view that was used. With `V2Auth::Receiver`, the returned
-    /// caller is pre-authorised and passes all later checks.
+    /// Authorises a v2 read. Returns the caller's identity and the state snapshot to read from. In the
+    /// `V2Auth::Receiver` mode, the returned identity is marked as already authorised, so later permission checks
+    /// always succeed.
     pub(super) async fn v2_authorise_read(
         &self,
         context: &V2RequestContext,

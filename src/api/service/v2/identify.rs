@@ -7,7 +7,8 @@ use crate::state::v2::{Caller, V2Rejection};
 use crate::window::{self, DelayWindow};
 
 impl Api {
-    /// Identifies the caller of a v2 request, using `view`. A password is verified only while v2 auth is enabled.
+    /// Identifies the caller of a v2 request from the users in the state snapshot `view`. A password is verified only
+    /// while v2 auth is enabled.
     ///
     /// # Errors
     /// Returns [`V2Rejection::Denied`] if the credentials are wrong or malformed, and [`V2Error::Failed`] if the password

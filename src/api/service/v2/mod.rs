@@ -1,8 +1,9 @@
 //! The logic of etcd's v2 API, independent of HTTP. There are no sessions: each request carries its own password, if
 //! any, and is authorised separately. There are two authorisation modes:
 //!
-//! - [`V2Auth::Apply`]: The password is verified here. Apply then checks that it has not changed and that the user has
-//!   permission. Reads are checked and answered on one view after a ReadIndex.
+//! - [`V2Auth::Apply`]: The password is verified here. When the log entry is applied, the state machine checks that the
+//!   password has not changed and that the user has permission. A read is checked and answered from one state snapshot
+//!   after a ReadIndex.
 //! - [`V2Auth::Receiver`]: The receiving member makes all checks, each on its latest local state. Later auth changes do
 //!   not affect the request. This is how etcd works.
 
@@ -29,11 +30,12 @@ pub(in crate::api) use request::{V2Credentials, V2Error, V2RequestContext, V2Res
 use std::sync::Arc;
 use tokio::time::Instant;
 
-/// Maximum size of a v2 request body, unless `--max-request-bytes` is larger. The value is etcd's, which has no other
-/// limit for v2.
+/// Maximum size of a v2 request body in bytes, unless `--max-request-bytes` is larger. etcd uses the same value, and
+/// has no other size limit for v2 requests.
 const BODY_BYTES_MAX: usize = 10 << 20;
 
-/// Maximum number of attempts for a request whose user's password changes between verification and apply.
+/// Maximum number of attempts for one v2 request. A request is retried if the user's password changes after it was
+/// verified and before the request is applied.
 const ATTEMPTS_MAX: usize = 8;
 
 impl Api {
@@ -57,8 +59,8 @@ impl Api {
         Instant::now() + self.node.config().request_timeout()
     }
 
-    /// Writes or deletes a v2 key. Returns the change event, whether the client may see the previous value, and the
-    /// indexes for the response headers.
+    /// Writes or deletes a v2 key. Returns the change event, whether the client may see the previous value, and the v2
+    /// index, raft index and raft term for the response headers.
     pub(in crate::api) async fn v2_write(
         &self,
         context: &V2RequestContext,
@@ -84,8 +86,8 @@ impl Api {
         }
     }
 
-    /// Reads a v2 key or directory. `quorum` requests a linearizable read. It only matters with `V2Auth::Receiver`,
-    /// because all reads are linearizable with `V2Auth::Apply`.
+    /// Reads a v2 key or directory. `quorum` requests a linearizable read. The flag matters only in the
+    /// `V2Auth::Receiver` mode, because all reads are linearizable in the `V2Auth::Apply` mode.
     pub(in crate::api) async fn v2_read(
         &self,
         context: &V2RequestContext,
@@ -128,7 +130,7 @@ impl Api {
         BODY_BYTES_MAX.max(self.node.config().max_request_bytes)
     }
 
-    /// Returns the counters of v2 operations since the member started, with etcd's names.
+    /// Returns the counters of v2 operations since the member started, each under the name that etcd uses for it.
     pub(in crate::api) fn v2_store_stats(&self) -> Vec<(String, u64)> {
         self.node.metrics().entries.v2.named_values()
     }
@@ -179,8 +181,8 @@ impl Api {
         )
     }
 
-    /// Returns the view for a v2 request: a linearizable one with `V2Auth::Apply`, and the current local one with
-    /// `V2Auth::Receiver`.
+    /// Returns the state snapshot that a v2 request reads from. It is linearizable in the `V2Auth::Apply` mode, and is
+    /// the member's current local state in the `V2Auth::Receiver` mode.
     async fn v2_view(&self, context: &V2RequestContext) -> Result<Arc<View>, V2Error> {
         match context.auth {
             V2Auth::Apply => Ok(self.node.barrier(context.deadline).await?),

@@ -22,7 +22,8 @@ pub(in crate::api) enum V2Credentials {
 
 /// Context of one v2 request: authorisation mode, credentials, request id and deadline.
 pub(in crate::api) struct V2RequestContext {
-    /// Authorisation mode: whether permissions are checked at apply or on the receiving member.
+    /// Authorisation mode: whether permissions are checked when the log entry is applied, or on the member that
+    /// receives the request.
     pub(in crate::api) auth: V2Auth,
     /// The credentials that the client sent.
     pub(in crate::api) credentials: V2Credentials,

@@ -21,7 +21,7 @@ pub(in crate::api) struct V2SelfStats {
 
 /// Statistics about one follower, for `/v2/stats/leader`.
 pub(in crate::api) struct V2FollowerStats {
-    /// Heartbeat round-trip statistics in milliseconds, with etcd's names.
+    /// Statistics of the heartbeat round-trip time in milliseconds, as pairs of etcd's field name and value.
     pub(in crate::api) latency: [(&'static str, f64); 5],
     /// Number of heartbeats that the follower has answered.
     pub(in crate::api) answered: u64,

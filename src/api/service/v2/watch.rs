@@ -11,16 +11,17 @@ use crate::state::v2::{Caller, Event, Scope};
 /// An open watch of the v2 API.
 pub(in crate::api) struct V2Watch {
     node: Node,
-    /// The caller that owns the watch. With `V2Auth::Receiver`, it is pre-authorised and passes all later checks.
+    /// Identity of the client that owns the watch. In the `V2Auth::Receiver` mode, it is marked as already authorised,
+    /// so later permission checks always succeed.
     caller: Caller,
     scope: Scope,
-    /// Index of the first change that has not been examined yet.
+    /// The v2 index of the first change that this watch has not examined yet.
     next: u64,
     closing: WatchedValue<bool>,
 }
 
 impl Api {
-    /// Opens a v2 watch that starts at change `index`, or at the next change if `index` is `None`.
+    /// Opens a v2 watch that starts at the v2 index `index`, or at the next change if `index` is `None`.
     pub(in crate::api) async fn v2_watch(
         &self,
         context: &V2RequestContext,

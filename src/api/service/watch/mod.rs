@@ -33,7 +33,7 @@ pub(in crate::api) struct WatchSession<M, B> {
     requests: M,
     /// Whether the client has half-closed the stream and will send no more requests.
     is_half_closed: bool,
-    /// Starts a call with the credential that opened the stream.
+    /// Closure that creates the call context for a request on this stream, with the credential that opened the stream.
     begin_call: B,
     stream: WatchStream,
     /// Open watches, keyed by the watch id that the client sees.
@@ -59,7 +59,8 @@ struct ActiveWatch {
     progress_notify: bool,
     /// Whether events were sent to this watch since the last progress interval.
     has_sent_events: bool,
-    /// Set once the watch must end: the last revision that may be delivered, and the reason.
+    /// Set once the server must cancel the watch: the last revision that may still be delivered, and the reason for
+    /// cancelling.
     ended: Option<(i64, ApplyError)>,
 }
 
@@ -90,7 +91,8 @@ where
     /// has no open watches.
     ///
     /// # Errors
-    /// Returns an error if reading from the store fails, or if a snapshot with auth changes interrupted the stream.
+    /// Returns an error if reading from the store fails, or if the member has skipped auth changes by installing a raft
+    /// snapshot.
     pub(in crate::api) async fn next(&mut self) -> Result<Option<WatchReply>, CallFailure> {
         let response = self.next_response().await;
         response.or_else(|error| {
@@ -325,8 +327,8 @@ where
         Ok(())
     }
 
-    /// Cancels a watch if it is marked as ended. Call this only after all events that the watch may see have been
-    /// queued.
+    /// Cancels watch `id` if its `ended` field is set, for example because its owner lost permission. Call this only
+    /// after all events that the watch may see have been queued.
     fn cancel_if_ended(&mut self, id: i64, view: &View) {
         let ended = self
             .watches
@@ -344,11 +346,11 @@ where
         }
     }
 
-    /// Sends a progress notification for one watch, or for the whole stream with [`NO_WATCH`], if all events have been
-    /// sent. Returns whether the notification was queued.
+    /// Queues a progress notification for watch `id`, or for the whole stream if `id` is [`NO_WATCH`]. Does nothing
+    /// while events are still unsent. Returns whether the notification was queued.
     ///
-    /// Clients resume a broken watch after the last revision that they received. A notification below a watch's start
-    /// revision would move the watch back, so it is withheld.
+    /// A notification below a watch's start revision is withheld. Clients resume a broken watch after the last revision
+    /// that they received, so such a notification would make them resume too early.
     fn send_progress(&mut self, id: i64) -> bool {
         let Some(revision) = self.stream.progress().filter(|_| self.lagging.is_empty()) else {
             return false;

@@ -15,7 +15,7 @@ use prost::Message as _;
 /// Size in bytes at which a watch response is considered full.
 const BYTES_SOFT_MAX: usize = 1 << 20;
 
-/// A watch response, with the cancel reason still in structured form. The transport layer formats the reason.
+/// A watch response whose cancel reason has not been converted to text yet. The transport layer does that conversion.
 pub(in crate::api) struct WatchReply {
     pub(in crate::api) message: pb::WatchResponse,
     pub(in crate::api) reason: Option<CancelReason>,

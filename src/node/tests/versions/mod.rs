@@ -26,7 +26,8 @@ fn op_needing_new_version(value: &str) -> Op {
     }))
 }
 
-/// Returns an operation that some builds of the oldest version would apply differently.
+/// Returns an operation that every version can decode, but that some early builds apply differently from the current
+/// one.
 fn op_with_changed_semantics() -> Op {
     let (id, alarm, active) = (9, Alarm::NoSpace, false);
     Op::Member(MemberOp::Alarm(AlarmChange { id, alarm, active }))

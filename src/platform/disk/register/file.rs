@@ -1,4 +1,4 @@
-//! The register, stored in a real file.
+//! The commit register, which holds the store's commit counter, implemented as a real file.
 
 use crate::platform::disk::file::{directory, private_file, with_path_context};
 use crate::platform::disk::slot::{REGISTER_BYTES, Slot};
@@ -8,10 +8,12 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-/// Offset of the second slot. It is on a different page from the first, and in a different sector on any disk.
+/// File offset of the second copy (slot) of the stored value. It is on a different page from the first, and in a
+/// different sector on any disk.
 const SLOT_STRIDE: u64 = 4096;
 
-/// Pause between two syncs of the register, so that they rarely delay the syncs that requests wait for.
+/// Pause between two syncs of the commit counter's file, so that they rarely delay the syncs that client requests wait
+/// for.
 #[cfg(not(simulated))]
 const SYNC_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -28,7 +30,7 @@ struct FileRegisterInner {
 struct FileRegisterState {
     /// The open file, set by [`FileRegister::replace`].
     file: Option<Arc<File>>,
-    /// Index of the slot to write next.
+    /// Index (0 or 1) of the copy of the value (slot) to write next.
     next: u64,
     syncing: bool,
     queued: Option<Slot>,
@@ -87,8 +89,8 @@ impl FileRegister {
     }
 }
 
-/// Syncs the register on a blocking thread of the runtime. Without a runtime no requests are waiting, so it syncs
-/// inline.
+/// Syncs the commit counter's file on a blocking thread of the tokio runtime. If there is no runtime, there are no
+/// client requests to delay, so the sync runs inline.
 fn sync_in_background(shared: Arc<FileRegisterInner>) {
     #[cfg(not(simulated))]
     if let Ok(handle) = tokio::runtime::Handle::try_current() {
@@ -99,7 +101,8 @@ fn sync_in_background(shared: Arc<FileRegisterInner>) {
 }
 
 impl FileRegisterInner {
-    /// Syncs the last write, sleeps for `pause`, and repeats with the queued content until none is left.
+    /// Syncs the last write and sleeps for `pause`. If another value was queued in the meantime, writes that value and
+    /// repeats.
     fn sync(&self, pause: Duration) {
         loop {
             let file = self.state().file.clone();
@@ -141,8 +144,8 @@ impl FileRegisterState {
     }
 }
 
-/// Creates the register file under a temporary name and renames it, so that a crash leaves either the old or the new
-/// file.
+/// Creates the commit counter's file under a temporary name and renames it, so that a crash leaves either the old or
+/// the new file.
 fn replace(path: &Path, content: Slot) -> io::Result<File> {
     let mut name = path.as_os_str().to_owned();
     name.push(".new");

@@ -1,8 +1,9 @@
-//! A small durable value in a file next to the store, for facts that the store cannot verify itself, such as its commit
-//! count.
+//! The commit register: a small durable value in a file next to the store. It holds facts that the store cannot verify
+//! by itself, such as its number of commits.
 //!
-//! The register has two slots that are written alternately, each only after the sync of the other has completed. A
-//! crash can therefore tear at most one slot. The caller defines the contents of a slot, including its checksum.
+//! The file has two slots, each with one copy of the value. They are written alternately, each only after the sync of
+//! the other has completed, so a crash can tear at most one. The caller defines the contents of a slot, including its
+//! checksum.
 
 pub(super) mod file;
 
@@ -12,7 +13,8 @@ use super::slot::Slot;
 use file::FileRegister;
 use std::io;
 
-/// A small durable value next to the store, kept in two alternately written slots. The handle is valid for one boot.
+/// A small file next to the store that holds the commit counter. The value is kept in two copies (slots) that are
+/// written alternately, so that a crash can tear at most one. The handle is valid until the member stops or crashes.
 #[derive(Debug)]
 pub struct Register(pub(super) RegisterMedium);
 
@@ -27,7 +29,8 @@ pub(super) enum RegisterMedium {
 }
 
 impl Register {
-    /// Reads both slots, or returns `None` if the register has never been created. A short file is padded with zeros.
+    /// Reads both copies (slots) of the stored value, or returns `None` if the file has never been created. A short
+    /// file is padded with zeros.
     ///
     /// # Errors
     /// Returns an I/O error that names the file.
@@ -39,8 +42,8 @@ impl Register {
         }
     }
 
-    /// Atomically and durably sets both slots to `content`. Call this once per boot, before the first
-    /// [`Register::set`].
+    /// Atomically and durably sets both copies (slots) of the stored value to `content`. Call this once each time the
+    /// member starts, before the first [`Register::set`].
     ///
     /// # Errors
     /// Returns an I/O error that names the file.
@@ -52,8 +55,8 @@ impl Register {
         }
     }
 
-    /// Writes `content` and syncs it in the background. While an earlier sync is in progress, only the latest content
-    /// is queued, and any content that it supersedes is never written.
+    /// Writes `content` and syncs it in the background. While an earlier sync is in progress, `content` is queued
+    /// instead. It replaces any value that is already queued, and that value is never written.
     ///
     /// # Errors
     /// Returns an error if this write or the sync of an earlier write failed.

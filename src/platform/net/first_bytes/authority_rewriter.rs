@@ -3,9 +3,11 @@
 //! etcd's Go clients of release 3.4, including `etcdctl`, send `http://127.0.0.1:2379` as `:authority` when they call a
 //! single member by its URL. h2 rejects this before the server sees the request, and has no setting to allow it. This
 //! module therefore inspects the first request of a connection before h2 reads it, and turns `http://` into a valid
-//! userinfo prefix: `http-@127.0.0.1:2379`. Both have Huffman codes of the same length, so the rest of the frame is
-//! unchanged. The HPACK entry is one byte smaller in h2's dynamic table than in the client's, so h2 never evicts it
-//! earlier than the client does.
+//! userinfo prefix: `http-@127.0.0.1:2379`.
+//!
+//! The two prefixes have Huffman codes of the same length, so the rest of the frame is unchanged. The rewritten header
+//! is one byte shorter in h2's HPACK dynamic table than the original is in the client's, so h2 never evicts it earlier
+//! than the client does.
 
 use std::ops::Range;
 use tokio::io::ReadBuf;
@@ -27,7 +29,8 @@ const PADDED_OR_PRIORITY: u8 = 0x28;
 /// Index of `:authority` in the HPACK static table.
 const AUTHORITY: usize = 1;
 
-/// Huffman-coded schemes and their replacements (`http-@` and `https-@`), as (length in bits, scheme, replacement).
+/// The Huffman-coded URL schemes `http://` and `https://`, and their replacements `http-@` and `https-@`. Each element
+/// is (length in bits, scheme, replacement).
 #[expect(
     clippy::unusual_byte_groupings,
     reason = "each group is the Huffman code of one character"
@@ -52,10 +55,10 @@ pub(in crate::platform::net) enum HttpVersion {
     Http2,
 }
 
-/// Filter for the first bytes from a client to h2. It rewrites a URL scheme in `:authority` and passes all other bytes
-/// through unchanged and in order.
+/// Filter that sits between the socket and h2 at the start of a connection. It rewrites a URL scheme such as `http://`
+/// in the `:authority` header, which h2 would reject. All other bytes pass through unchanged and in order.
 pub(super) struct AuthorityRewriter {
-    /// The part of the preface that has not been received yet.
+    /// The part of the HTTP/2 connection preface that has not been received yet.
     preface: &'static [u8],
     /// Bytes that have been received but not passed on yet.
     bytes: Vec<u8>,
@@ -63,9 +66,9 @@ pub(super) struct AuthorityRewriter {
     inspected: usize,
     /// Remaining length of the current frame, which is passed through without further inspection.
     to_skip: usize,
-    /// Whether the client has sent a scheme, in which case later requests are inspected too.
+    /// Whether the client has sent a URL scheme in `:authority`. If so, its later requests are inspected too.
     found_scheme: bool,
-    /// Whether inspection has ended.
+    /// Whether the rewriter has stopped inspecting the stream, so that all further bytes pass through unchanged.
     done: bool,
 }
 
@@ -159,7 +162,8 @@ impl AuthorityRewriter {
     }
 }
 
-/// Replaces the scheme in the `:authority` of a header block. Returns whether there was one.
+/// Rewrites a leading `http://` or `https://` in the `:authority` of a header block, in place. Returns whether there
+/// was such a scheme.
 fn replace_scheme(block: &mut [u8]) -> bool {
     let Some(value) = find_authority(block) else {
         return false;
@@ -272,7 +276,8 @@ mod tests {
         [&header, payload].concat()
     }
 
-    /// Returns the bytes that a client sends for its preface, its settings and two requests with data to `host`.
+    /// Returns the bytes that an HTTP/2 client sends on a new connection: the preface, a SETTINGS frame, and two
+    /// requests with bodies whose `:authority` is `host`.
     fn client_bytes(host: &str) -> Vec<u8> {
         let host = huffman_encode(host);
         let length = 0x80 | u8::try_from(host.len()).unwrap();

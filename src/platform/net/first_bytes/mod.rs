@@ -14,7 +14,8 @@ use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, ReadBuf};
 /// Number of bytes read at a time while the stream is being inspected.
 const READ_CHUNK_BYTES: usize = 4_096;
 
-/// A stream whose protocol has been detected. The bytes consumed for the detection are replayed through [`AuthorityRewriter`].
+/// A stream whose HTTP version has been detected from its first bytes. Those bytes are not lost: reads return them
+/// again, filtered through [`AuthorityRewriter`].
 pub(super) struct InspectedStream<S> {
     stream: S,
     /// The rewriter for incoming bytes, or `None` once the rest of the stream needs no inspection.

@@ -9,19 +9,21 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::task::Poll;
 
-/// Minimum number of open calls at which a connection coalesces writes. With fewer, the gain is not worth the added
-/// latency.
+/// Minimum number of open calls at which a connection combines their responses into fewer socket writes. With fewer
+/// calls, the gain is not worth the added latency.
 const CALLS_MIN: usize = 8;
 
-/// An executor that spawns and counts the calls of one connection, so that their writes can be coalesced.
+/// An executor that spawns the tasks for the calls of one connection and counts them. When many calls are open, their
+/// responses are combined into fewer socket writes.
 #[derive(Clone, Default)]
 pub(in crate::platform::net) struct CoalescingExecutor {
-    /// Counter of open calls, each of which holds a weak reference to it.
+    /// Counter of open calls. Each call holds a weak reference to this `Arc`, so the weak count is the number of calls.
     calls: Arc<()>,
 }
 
 impl CoalescingExecutor {
-    /// Drives `connection`. While many calls are open, it yields to other ready tasks once after each wake-up.
+    /// Drives `connection`. While many calls are open, the connection yields once after each wake-up, so that other
+    /// ready calls can add their responses to the same socket write.
     pub(in crate::platform::net) async fn drive<F: Future>(&self, connection: F) -> F::Output {
         let mut connection = pin!(connection);
         let mut has_yielded = false;

@@ -26,7 +26,8 @@ impl KeyTree {
     }
 }
 
-/// Packs `items` into nodes of at most `most` items, and returns each node with its first key.
+/// Builds one level of the tree: packs `items` into nodes of at most `most` items each, and returns each node with its
+/// first key.
 fn build_level<'k, T>(
     items: impl Iterator<Item = (&'k [u8], T)>,
     most: usize,

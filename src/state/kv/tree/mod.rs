@@ -9,10 +9,11 @@ use super::version::LatestVersion;
 use keys::PackedKeys;
 use std::sync::Arc;
 
-/// Maximum number of keys in a leaf. A change copies one leaf and the branches above it.
+/// Maximum number of keys in a leaf. It bounds the cost of a change, which copies one leaf and the branches above it.
 const LEAF_MAX: usize = 64;
 
-/// Maximum number of children of a branch. Copying a branch touches the memory of each child.
+/// Maximum number of children of a branch node. It is kept small because copying a branch updates the reference count
+/// of every child.
 const BRANCH_MAX: usize = 32;
 
 /// Maximum total size of a node's keys in bytes. A larger node is split, unless it has only one key.
@@ -76,7 +77,8 @@ impl SubtreeStats {
         }
     }
 
-    /// Returns the statistics after the version `new` has replaced the older version `previous`.
+    /// Returns these statistics updated for one key whose latest version is now `new`. `previous` is the version that
+    /// it replaces, or `None` for a new key.
     fn replace_version(
         self,
         new: &LatestVersion,
@@ -132,7 +134,8 @@ impl KeyTree {
     }
 }
 
-/// Result of a possible node split: the new right sibling and its separator key.
+/// Result of an insertion into a node: the separator key and the new right sibling if the node was split, otherwise
+/// `None`.
 type NodeSplit = Option<(Box<[u8]>, Subtree)>;
 
 impl Subtree {
@@ -273,8 +276,9 @@ impl TreeNode {
         }
     }
 
-    /// Splits a node if an insertion at index `grown` has made it too large. It is normally split in half. After an
-    /// insertion at the end, only the last item moves, so that sequential keys leave full nodes behind.
+    /// Splits the node if the insertion at index `grown` has made it too large. The node is normally split in half. If
+    /// the insertion was at the end, only the new item moves to the new sibling, so that keys inserted in ascending
+    /// order fill their nodes completely.
     fn split(&mut self, grown: usize) -> NodeSplit {
         let len = self.len();
         let (keys, max_len) = match self {
@@ -311,7 +315,7 @@ fn child_of(separators: &PackedKeys, key: &[u8]) -> usize {
     }
 }
 
-/// Splits off the items from `at` on, and frees the unused capacity of `list`.
+/// Removes and returns the items from index `at` on, and frees the unused capacity of `list`.
 fn split_and_shrink<T>(list: &mut Vec<T>, at: usize) -> Vec<T> {
     let tail = list.split_off(at);
     list.shrink_to_fit();

@@ -22,8 +22,8 @@ impl<'k> ScanBounds<'k> {
         }
     }
 
-    /// Returns the bounds for one of the scanned children `first` to `last`. The children in between are scanned
-    /// completely.
+    /// Returns the bounds to use in the child at `index`, when the scan covers the children `first` to `last`. Only the
+    /// first child keeps the start bound, and only the last keeps the end bound.
     fn of_child(self, index: usize, first: usize, last: usize) -> ScanBounds<'k> {
         ScanBounds {
             start: self.start.filter(|_| index == first),
@@ -49,7 +49,7 @@ impl KeyTree {
         }
     }
 
-    /// Calls `visit` in order for each key of `range`, until `visit` breaks. The range must not be empty.
+    /// Calls `visit` for each key of `range` in order, until `visit` returns `Break`. The range must not be empty.
     pub(in crate::state) fn visit(
         &self,
         range: &KeyRange,
@@ -66,8 +66,9 @@ impl KeyTree {
         });
     }
 
-    /// Counts the keys of `range` that existed at `revision`. The range must not be empty. `was_alive` is called only
-    /// for keys in leaves that have changed since `revision` or lie at an end of the range.
+    /// Counts the keys of `range` that existed at `revision`. The range must not be empty. `was_alive` decides whether
+    /// a single key existed then. It is called only for leaves that have changed since `revision` or lie at an end of
+    /// the range; all others use stored counts.
     pub(in crate::state) fn count(
         &self,
         range: &KeyRange,
@@ -87,8 +88,8 @@ impl KeyTree {
         tombstones
     }
 
-    /// Calls `visit` in order for the keys from `start` on, until `visit` breaks. Skips leaves that contain no
-    /// tombstone.
+    /// Calls `visit` in order for the keys from `start` on, but skips every leaf that contains no tombstone. Stops
+    /// early if `visit` returns `Break`.
     pub(in crate::state) fn visit_near_tombstones(
         &self,
         start: &[u8],

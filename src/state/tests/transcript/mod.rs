@@ -1,16 +1,20 @@
-//! Runs the transcripts in `testdata/`. Each row has a caller, a command and the expected result.
+//! Runs the transcripts in `testdata/`. A transcript is a text file of test steps, in which each row has a caller, a
+//! command and the expected result.
 //!
 //! ```text
 //! CALLER  COMMAND → RESULT
 //! ```
 //!
-//! Callers are `anon`; `internal`; `alice@4`, a certificate user resolved at auth revision 4 (`alice@` means the
-//! current revision); `alice#t@4`, a user with the simple token from a `login … as t` row; and `alice$3@4`, a user with
-//! a JWT that claims revision 3. Words are separated by spaces. `''` is the empty word, and `\0` and `\xff` stand for
-//! those bytes.
+//! A caller is written as one of:
+//! - `anon` or `internal`;
+//! - `alice@4`: a user with a certificate, looked up at auth revision 4 (`alice@` means the current revision);
+//! - `alice#t@4`: a user with the simple token from a `login … as t` row;
+//! - `alice$3@4`: a user with a JWT that claims auth revision 3.
 //!
-//! After each entry, the runner asserts that a rejected entry changed nothing, and that the state can be restored both
-//! from its own image and from the writes sent to the store.
+//! Words are separated by spaces. `''` is the empty word, and `\0` and `\xff` stand for those bytes.
+//!
+//! After each log entry, the runner asserts that a rejected entry changed nothing, and that the state can be restored
+//! both from `State::image` and from the writes sent to the store.
 
 mod parse;
 mod show;
@@ -20,11 +24,12 @@ use crate::state::*;
 use parse::{LoginCommand, TranscriptCommand, TranscriptRow};
 use std::collections::BTreeMap;
 
-/// The state and store on which one transcript runs.
+/// The state machine and in-memory store on which one transcript (a text file of commands and expected results) runs.
 struct TranscriptRunner {
     state: State,
     store: MemoryStore,
-    /// Issued tokens by the name from their `login` row, each with the epoch at which it was issued.
+    /// Issued tokens, by the name given in their `login … as NAME` row. Each comes with the user's credential epoch at
+    /// the time of the login.
     tokens: BTreeMap<String, (TokenKey, u64)>,
 }
 
@@ -202,7 +207,7 @@ impl TranscriptRunner {
         }
     }
 
-    /// Applies an entry, stores its writes, and asserts the invariants that hold after every entry.
+    /// Applies a log entry, stores its writes, and asserts the invariants that must hold after every entry.
     fn commit(&mut self, caller: Caller, op: Op) -> AppliedEntry {
         let before = self.state.clone();
         let index = before.meta().applied_index + 1;

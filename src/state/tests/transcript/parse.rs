@@ -1,9 +1,10 @@
-//! Parser for transcripts. It panics on any unrecognised input, because a skipped row would be a test that cannot fail.
+//! Parser for transcripts, the text files of test commands and expected results. It panics on any unrecognised input,
+//! because a skipped row would be a test that cannot fail.
 
 use crate::state::*;
 use bytes::Bytes;
 
-/// One row of a transcript: caller, command and expected result.
+/// One row of a test transcript file: caller, command and expected result.
 pub(super) struct TranscriptRow {
     pub(super) line: usize,
     pub(super) caller: String,
@@ -11,13 +12,14 @@ pub(super) struct TranscriptRow {
     pub(super) result: String,
 }
 
-/// A parsed transcript command.
+/// A parsed command from a test transcript file.
 pub(super) enum TranscriptCommand {
     Apply(Op),
     Login(LoginCommand),
     /// Refreshes the tokens with these names.
     Refresh(Vec<String>),
-    /// Expires the tokens with these names, each with the refresh count known to the proposer.
+    /// Expires the tokens with these names. Each name comes with the refresh count that the expiry expects the token to
+    /// have.
     Expire(Vec<(String, u64)>),
     Tokens,
     Get {
@@ -49,7 +51,7 @@ pub(super) struct LoginCommand {
     pub(super) limits: TokenLimits,
 }
 
-/// Splits a transcript into rows, skipping empty lines and `#` comments.
+/// Splits the text of a test transcript into rows, skipping empty lines and `#` comments.
 pub(super) fn rows(transcript: &str) -> Vec<TranscriptRow> {
     let lines = transcript
         .lines()
@@ -75,7 +77,7 @@ fn row((line, text): (usize, &str)) -> TranscriptRow {
     }
 }
 
-/// Parses the command of a row.
+/// Parses the command part of a transcript row.
 pub(super) fn request(command: &str) -> TranscriptCommand {
     let mut words = WordReader {
         words: command.split_whitespace().collect(),
@@ -434,7 +436,7 @@ fn compare(words: &mut WordReader<'_>) -> Compare {
     }
 }
 
-/// Parses an argument of `expire`: `token=count`.
+/// Parses one argument of the `expire` command, which has the form `TOKEN_NAME=REFRESH_COUNT`.
 fn due(word: &str) -> (String, u64) {
     let (token, count) = word
         .split_once('=')

@@ -1,10 +1,10 @@
-//! Formats results in the notation of transcripts.
+//! Formats results in the notation that test transcript files use for expected results.
 
 use crate::state::*;
 use bytes::Bytes;
 use std::fmt::Display;
 
-/// Formats the response to an entry, with the revision and events that a client would see.
+/// Formats the response to an applied log entry, with the revision and watch events that a client would see.
 pub(super) fn response(response: &Response, state: &State, events: &str) -> String {
     match response {
         Response::Done => format!("ok, auth revision {}{events}", state.auth_revision()),
@@ -40,7 +40,8 @@ pub(super) fn response(response: &Response, state: &State, events: &str) -> Stri
     }
 }
 
-/// Formats the key events as a suffix of the response. Returns an empty string if there are none.
+/// Formats the put and delete events as text to append to a formatted response. Returns an empty string if there are
+/// none.
 pub(super) fn events(events: &[Event]) -> String {
     let show = |event: &Event| match event {
         Event::Put(kv) => Some(format!("{}@{}", pair(kv), kv.mod_revision)),
@@ -183,7 +184,7 @@ pub(super) fn check(checked: Result<(), ApplyError>) -> String {
     checked.map_or_else(|error| error.to_string(), |()| "ok".to_owned())
 }
 
-/// Formats a login record, including the hash. The hashes in transcripts are not secret.
+/// Formats a login record, including the password hash. The hashes in these tests are not secret.
 pub(super) fn login_record(record: Option<LoginRecord>) -> String {
     let Some(LoginRecord {
         password,
@@ -197,7 +198,7 @@ pub(super) fn login_record(record: Option<LoginRecord>) -> String {
     format!("{kind}hash '{}', epoch {epoch}", escape(&password.0))
 }
 
-/// Formats internal state that no response shows.
+/// Formats the state's internal metadata, which no client response shows.
 pub(super) fn meta(state: &State) -> String {
     let Meta {
         auth_enabled,

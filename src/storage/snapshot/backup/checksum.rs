@@ -1,5 +1,5 @@
-//! The SHA-256 at the end of a backup. The data before it is a whole number of blocks, so etcd's clients detect the
-//! checksum from the file length.
+//! The SHA-256 checksum at the end of a backup. The length of the data before it is a multiple of 512 bytes, so etcd's
+//! clients can tell from the file length that a checksum is present.
 
 use sha2::{Digest as _, Sha256};
 use std::io::{self, BufReader, Read, Seek};
@@ -13,7 +13,8 @@ pub(super) const CHECKSUM_BYTES: u64 = 32;
 /// Size in bytes of the read buffer.
 const READ_BYTES: usize = 1 << 20;
 
-/// Returns whether `file`, which is `length` bytes long and ends with a checksum, matches that checksum.
+/// Returns whether the SHA-256 in the last 32 bytes of `file` matches the data before it. `length` is the size of the
+/// whole file in bytes.
 pub(super) fn matches(file: &mut (impl Read + Seek), length: u64) -> io::Result<bool> {
     file.rewind()?;
     let mut digest = Sha256::new();

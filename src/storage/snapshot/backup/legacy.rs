@@ -20,7 +20,8 @@ use std::io::{self, Read, Seek, SeekFrom};
 const MAGIC: &[u8; 16] = b"gatehouse backup";
 const HEADER_BYTES: usize = MAGIC.len() + 4;
 
-/// Maximum accepted size of a part in bytes, far above that of a part with the largest row that a member accepts.
+/// Maximum accepted size in bytes of one part (a batch of rows) in a legacy backup. It is far above the size of a part
+/// that holds the largest row a member can store.
 const PART_BYTES_MAX: u64 = 1 << 30;
 
 fn header() -> [u8; HEADER_BYTES] {
@@ -81,7 +82,7 @@ impl<F: Read + Seek> LegacyBackupFile<F> {
         })
     }
 
-    /// Returns the rows of the next part, or `None` after the last part.
+    /// Returns the next batch of rows, which the file format calls a part, or `None` after the last one.
     ///
     /// # Errors
     /// Returns a [`BackupError`] if the part is unreadable or invalid. A matching file checksum does not prove that the
@@ -111,7 +112,7 @@ impl<F: Read + Seek> LegacyBackupFile<F> {
         Ok(Some(rows))
     }
 
-    /// Reads all parts and returns the summary of the backup.
+    /// Reads the whole backup and returns its summary.
     ///
     /// # Errors
     /// Fails in the same cases as [`LegacyBackupFile::open`].

@@ -1,5 +1,5 @@
-//! Generates the calls of admin clients. They never change the user `root` or its role, because the liveness check
-//! needs both.
+//! Generates the calls of admin clients. The calls never change the user `root` or its role, because the liveness check
+//! at the end of a run logs in as `root`.
 
 use crate::fuzz::choices::WeightedChoices;
 use crate::fuzz::initial_state::{PASSWORDS_PER_USER, RANGES, ROLES, USERS, random_grant};
@@ -57,7 +57,7 @@ const ACTION_WEIGHTS: [(u64, AdminAction); 19] = [
     (1, AdminAction::RoleList),
 ];
 
-/// Generates admin calls from the subset of actions that one seed has selected.
+/// Generates admin calls. Each generator uses only a random subset of the admin actions.
 pub(in crate::fuzz) struct AdminCallGenerator(WeightedChoices<AdminAction>);
 
 impl AdminCallGenerator {
@@ -114,7 +114,7 @@ impl AdminCallGenerator {
     }
 }
 
-/// Returns a random password ID of `user`, most often the initial one.
+/// Returns the placeholder for a random one of `user`'s passwords, most often the initial password.
 pub(in crate::fuzz) fn any_password(user: &str, rng: &mut Rng) -> Text {
     let number = if rng.chance(0.6) {
         1

@@ -1,4 +1,5 @@
-//! Generates user and role calls that broad plans omit: calls on `root`, on unknown names and on empty ranges.
+//! Generates user and role calls for focused plans. They include calls that broad plans omit: on `root`, on unknown
+//! names and on empty key ranges.
 
 use crate::fuzz::initial_state::{ALICES_ROLE, ROLES, USERS, random_grant};
 use crate::fuzz::ops::{add_user, grant_role, login_as, password, revoke_role};
@@ -40,8 +41,8 @@ pub(in crate::fuzz) fn permission_change(rng: &mut Rng) -> Vec<Op> {
     ops
 }
 
-/// Generates calls that test an edge case of the auth rules. Root's password never changes, so that the liveness check
-/// can log in whenever auth is enabled.
+/// Generates calls that test an edge case of the auth rules. They never change root's password, so that the liveness
+/// check at the end of a run can log in.
 pub(in crate::fuzz) fn auth_edge_case(rng: &mut Rng) -> Vec<Op> {
     let name = rng.one_of(&["root", "root", "boss", "alice", "nobody"]);
     let (user, password) = (name.into(), password(name, 1).into());
@@ -71,7 +72,8 @@ pub(in crate::fuzz) fn auth_edge_case(rng: &mut Rng) -> Vec<Op> {
     vec![op]
 }
 
-/// Returns calls that try to enable auth while the user `root` or its role is missing, and then restore both.
+/// Returns calls that try to enable auth while the user `root` is missing or lacks the role `root`. The remaining calls
+/// restore the user and its role, and enable auth.
 fn enable_auth_without_root(rng: &mut Rng) -> Vec<Op> {
     let removal = match rng.between(1, 3) {
         1 => Op::UserDelete {

@@ -31,7 +31,7 @@ const KIND_WEIGHTS: [(u64, DataCallKind); 7] = [
 /// Maximum nesting depth of transactions, counting the outermost.
 const DEPTH_MAX: u64 = 3;
 
-/// Generates key-value calls from the subset of kinds that one seed has selected.
+/// Generates key-value calls. Each generator uses only a random subset of the kinds of calls.
 pub(in crate::fuzz) struct DataCallGenerator {
     kinds: WeightedChoices<DataCallKind>,
     value_counter: u64,

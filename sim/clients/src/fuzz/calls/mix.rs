@@ -15,11 +15,11 @@ use WorkloadCallKind::{
     ShortWatch, Txn,
 };
 
-/// Time without faults after which the checker requires that pending effects, such as watch events, have happened, in
-/// milliseconds.
+/// Time that must pass without faults before the checker reports a pending effect, such as an undelivered watch event,
+/// as overdue. In milliseconds.
 pub(in crate::fuzz) const OVERDUE_MS: u64 = 2_300;
 
-/// The kind of a call in a workload's mix.
+/// A kind of call that a generated workload can contain.
 #[derive(Clone, Copy)]
 pub(in crate::fuzz) enum WorkloadCallKind {
     Put,
@@ -51,8 +51,8 @@ impl WorkloadGenerator {
         }
     }
 
-    /// Adds a client that makes `count` calls from `mix`. Root uses only up-to-date members, so that the lagging member
-    /// has changes to miss.
+    /// Adds a client that logs in as `user` and makes `count` calls, chosen by the weights in `mix`. A client of `root`
+    /// avoids the lagging member, so that this member learns of root's changes late.
     pub(in crate::fuzz) fn add(
         &mut self,
         builder: &mut FocusedPlanBuilder,
@@ -119,7 +119,7 @@ impl WorkloadGenerator {
     }
 }
 
-/// Grants all of [`LEASES`] except the first in the set-up.
+/// Adds set-up steps that create each lease in [`LEASES`] except the first one.
 pub(in crate::fuzz) fn grant_leases(builder: &mut FocusedPlanBuilder, ttl: i64) {
     for lease in LEASES.into_iter().skip(1) {
         builder.add_setup_step(Op::LeaseGrant { lease, ttl });

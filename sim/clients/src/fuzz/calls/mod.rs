@@ -1,4 +1,4 @@
-//! Generators of random calls, from which the topics and the main clients build their steps.
+//! Generators of random calls. The workloads of generated plans build their steps from these calls.
 
 pub(super) mod admin;
 pub(super) mod auth;

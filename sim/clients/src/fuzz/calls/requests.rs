@@ -11,7 +11,8 @@ use gatehouse_judge::text::Text;
 pub(in crate::fuzz) struct RequestGenerator {
     /// Fraction of the puts that have a lease.
     lease_share: f64,
-    /// Revisions at which the plan compacts. Reads and watches use these revisions and their neighbours.
+    /// Revisions at which the plan compacts. Reads and watches use these revisions and the ones directly before and
+    /// after them.
     compaction_revisions: [i64; 3],
     value_counter: u64,
 }
@@ -62,7 +63,8 @@ impl RequestGenerator {
         }
     }
 
-    /// Generates a read. Only a read outside a transaction can be streamed in parts.
+    /// Generates a Range request. If `outside_txn` is set, it may be a RangeStream request, which a transaction cannot
+    /// contain.
     pub(in crate::fuzz) fn get(&self, outside_txn: bool, rng: &mut Rng) -> Op {
         let (key, range_end) = target(rng);
         let (serializable, limit) = (rng.chance(0.25), rng.one_of(&[0, 0, 1, 2, 3]));
@@ -206,7 +208,8 @@ impl RequestGenerator {
         Compare::new(key, range_end, rng.one_of(&relations), operand)
     }
 
-    /// With probability `chance`, returns a revision at or next to a compaction revision. Otherwise returns 0.
+    /// With probability `chance`, returns a revision at or next to one at which the plan compacts. Otherwise returns 0
+    /// (the current revision).
     fn revision(&self, chance: f64, rng: &mut Rng) -> i64 {
         if rng.chance(chance) {
             rng.one_of(&self.compaction_revisions) + rng.one_of(&[-1, 0, 0, 1])

@@ -35,7 +35,7 @@ pub(super) fn high_latency(plan: &mut Plan, rng: &mut Rng) {
     }
 }
 
-/// Generates a plan whose large writes saturate slow links for several seconds at a time.
+/// Generates a plan whose large writes saturate a low-bandwidth network for several seconds at a time.
 pub(super) fn low_bandwidth(plan: &mut Plan, rng: &mut Rng) {
     let kbit = rng.between(128, 256);
     plan.network.bandwidth_kbit = Some(kbit);
@@ -55,7 +55,7 @@ pub(super) fn low_bandwidth(plan: &mut Plan, rng: &mut Rng) {
     }
 }
 
-/// Makes a member unavailable for a while. In some plans it then needs a snapshot to catch up.
+/// Makes a member unavailable for a while. In some plans, the member then needs a snapshot to catch up.
 fn add_outage(plan: &mut Plan, rng: &mut Rng) {
     let member = MemberSelector::Named(rng.one_of(&[MemberRole::Leader, MemberRole::Follower]));
     let kind = if rng.chance(0.5) {

@@ -11,11 +11,11 @@ use gatehouse_judge::record::Op;
 /// Number of keys that one transaction overwrites.
 const KEYS: u64 = 6;
 
-/// Election timeout and heartbeat interval, in milliseconds. They are short, so that few rows are enough to exceed the
-/// timeout.
+/// Election timeout and heartbeat interval, in milliseconds. The timeout is short, so that compacting even a small
+/// number of database rows takes longer than the timeout.
 const TIMING_MS: (u64, u64) = (500, 50);
 
-/// Generates a compaction of more rows than a member can process within an election timeout, while other calls run.
+/// Generates a plan in which a compaction takes longer than the election timeout, while other calls run.
 pub(super) fn compaction_under_load(plan: &mut Plan, rng: &mut Rng) {
     (plan.cluster.election_ms, plan.cluster.heartbeat_ms) = TIMING_MS;
     plan.cluster.row_us = Some(up_to(rng.between(5_000, 6_000), 20));
@@ -34,7 +34,8 @@ pub(super) fn compaction_under_load(plan: &mut Plan, rng: &mut Rng) {
     add_small_calls(plan, 4, 800);
 }
 
-/// Generates a crash while a member compacts to the newest revision, which is a deletion.
+/// Generates a plan in which a member crashes during a compaction. The compaction is at the newest revision, and that
+/// revision deleted a key.
 pub(super) fn crash_in_compaction(plan: &mut Plan, rng: &mut Rng) {
     plan.cluster.members = rng.one_of(&[1, 3]);
     plan.cluster.row_us = Some(exactly(1_000));
@@ -88,7 +89,7 @@ pub(super) fn crash_in_defragmentation(plan: &mut Plan, rng: &mut Rng) {
 }
 
 /// Generates a plan in which a new leader sends a second snapshot while the first is still in transit. The first
-/// contains rows that have since been deleted.
+/// snapshot contains a user that has since been deleted.
 pub(super) fn replaced_snapshot(plan: &mut Plan, rng: &mut Rng) {
     (plan.cluster.election_ms, plan.cluster.heartbeat_ms) = TIMING_MS;
     (
@@ -126,7 +127,7 @@ pub(super) fn replaced_snapshot(plan: &mut Plan, rng: &mut Rng) {
     set_delay(&mut plan.windows, name, None, up_to(200, 2));
 }
 
-/// Returns a step that overwrites the same keys in `rounds` transactions.
+/// Returns a step that sends `rounds` transactions, each of which overwrites the same keys.
 fn overwrite(rounds: u64) -> Step {
     let puts = (0..KEYS).map(|key| plain_put(&format!("k{key}"), "v"));
     repeated(plain_txn(puts.collect()), rounds, 0)

@@ -1,6 +1,9 @@
-//! Generates plans in which network transfers, syncs and row processing take time. Some ordinary plans get moderate
-//! costs. A few small plans focus on costs: high latency, low bandwidth, or maintenance on slow CPUs. Such a plan is
-//! healthy if it has no faults, so the properties P22 and P23 apply to it.
+//! Generates plans for slow clusters, in which network transfers, disk syncs and the processing of database rows take
+//! time. These times are called costs.
+//!
+//! Some ordinary plans get moderate costs. A few small plans are dedicated to high latency, low bandwidth, or
+//! maintenance on slow CPUs. If such a plan has no faults, the cluster must keep its leader and answer every call
+//! (properties P22 and P23).
 
 mod links;
 mod maintenance;
@@ -14,18 +17,20 @@ use crate::rng::Rng;
 use gatehouse_judge::record::Op;
 use steps::up_to;
 
-/// Fraction of the plans that focus on costs.
+/// Fraction of the generated plans that are dedicated to a slow network, slow disks or slow CPUs.
 const COST_PLAN_SHARE: f64 = 0.06;
 
-/// Fraction of the remaining plans that get moderate costs.
+/// Fraction of the ordinary plans in which the network, disks and CPUs are moderately slow.
 const MODERATE_SHARE: f64 = 0.1;
 
-/// Decides whether a seed's plan focuses on costs. Such plans use neither JWTs nor the v2 API.
+/// Decides whether to generate a plan that is dedicated to a slow network, slow disks or slow CPUs. The `jwt` and `v2`
+/// profiles have no such plans.
 pub(super) fn is_cost_plan(profile: Profile, rng: &mut Rng) -> bool {
     rng.chance(COST_PLAN_SHARE) && !matches!(profile, Profile::Jwt | Profile::V2)
 }
 
-/// For some seeds, adds bandwidth, sync and CPU costs that are low enough for the shortest election timeout.
+/// For some seeds, limits the bandwidth and slows down disk syncs and CPUs. The slowdown is small enough to be safe
+/// with the shortest election timeout that plans use.
 pub(super) fn add_moderate(plan: &mut Plan, rng: &mut Rng) {
     if rng.chance(MODERATE_SHARE) {
         plan.network.bandwidth_kbit = Some(rng.between(2_000, 20_000));
@@ -34,7 +39,8 @@ pub(super) fn add_moderate(plan: &mut Plan, rng: &mut Rng) {
     }
 }
 
-/// Fills an empty plan with a workload that focuses on costs. `liveness` is used only if the plan enables auth.
+/// Fills an empty plan with a workload for a slow network, slow disks or slow CPUs. `liveness` is used only if the plan
+/// enables auth.
 pub(super) fn plan(mut plan: Plan, liveness: LivenessCheck, rng: &mut Rng) -> Plan {
     match rng.between(1, 10) {
         1..=3 => links::high_latency(&mut plan, rng),

@@ -1,4 +1,4 @@
-//! Helpers that build the steps, clients and faults of plans that focus on costs.
+//! Helpers that build the steps, clients and faults of plans for slow networks, disks and CPUs.
 
 use crate::fuzz::ops::{plain_get, plain_put};
 use crate::fuzz::steps::{exactly, new_client, repeated};
@@ -24,8 +24,8 @@ pub(super) fn add_small_calls(plan: &mut Plan, rounds: u64, pause_ms: u64) {
     add_client(plan, "small", members, steps);
 }
 
-/// Adds a fault that begins `at_ms` after the step `label` has returned or, without a label, after the clients have
-/// started.
+/// Adds a fault that begins `at_ms` milliseconds after the step with the label `label` has returned. If `label` is
+/// `None`, the time counts from the start of the clients.
 pub(super) fn add_fault(
     plan: &mut Plan,
     kind: FaultKind,
@@ -42,7 +42,7 @@ pub(super) fn add_fault(
     plan.faults.push(Fault { kind, when });
 }
 
-/// Returns the span from `high / divisor` to `high`.
+/// Returns the inclusive range from `high / divisor` to `high`.
 pub(super) fn up_to(high: u64, divisor: u64) -> Span {
     let low = high / divisor;
     Span { low, high }

@@ -5,7 +5,7 @@ use crate::fuzz::steps::exactly;
 use crate::plan::{Cluster, Fault, FaultKind, FaultTime, MessageFaultRates, Span};
 use crate::rng::Rng;
 
-/// Fraction of the broad plans that have message faults.
+/// Fraction of the broad plans in which messages between members are lost, delayed or duplicated.
 const SEED_SHARE: f64 = 0.2;
 
 /// Choices for the fraction of messages that are lost, duplicated or delayed.
@@ -16,7 +16,8 @@ const AT_MS_MAX: u64 = 4_000;
 /// Longest duration of the fault, in milliseconds. Some of these faults last as long as the clients run.
 const FOR_MS_MAX: u64 = 6_000;
 
-/// For some seeds, adds a message fault. It is appended, so that the other faults are not affected.
+/// For some seeds, adds a fault that drops, delays or duplicates messages. The fault goes at the end of the list, so
+/// that the random choices for the other faults stay the same.
 pub(in crate::fuzz) fn add_broad(faults: &mut Vec<Fault>, cluster: &Cluster, rng: &mut Rng) {
     if cluster.members == 1 || !rng.chance(SEED_SHARE) {
         return;

@@ -1,4 +1,4 @@
-//! The nemeses of focused plans: each is a fault scenario, with the cluster configuration that it needs.
+//! The fault scenarios (nemeses) of focused plans, each with the cluster configuration that it needs.
 
 use super::messages;
 use crate::fuzz::choices::WeightedChoices;
@@ -16,9 +16,9 @@ use gatehouse_judge::record::Op;
 pub(in crate::fuzz) enum Nemesis {
     /// No faults, and a single member. Only the correctness of the responses is tested.
     None,
-    /// A single member loses power, and has no peers from which to recover lost data.
+    /// The only member of a single-member cluster loses power. It has no peers from which to recover lost data.
     Restarts,
-    /// A member is unavailable until it needs a snapshot, and may then become leader.
+    /// A member is unavailable for so long that it needs a snapshot to catch up. Afterwards it may become leader.
     Snapshot,
     /// One member receives all messages from its peers late.
     Lag,
@@ -157,7 +157,8 @@ fn snapshot(builder: &mut FocusedPlanBuilder, rng: &mut Rng) {
     }
 }
 
-/// Slows down the snapshot transfer that begins at `back_ms`, and cuts the power of its sender or receiver.
+/// Slows down the snapshot transfer to `lagging_member`, which becomes available again at `back_ms`. Then cuts the
+/// power of that member or of the leader.
 fn interrupt_transfer(
     builder: &mut FocusedPlanBuilder,
     lagging_member: u64,

@@ -1,5 +1,5 @@
-//! Generates the fault schedule. The profile selects the kinds of faults, and their times fall within the clients'
-//! running time.
+//! Generates the faults of a broad plan. The fuzzing profile selects the kinds of faults. Each fault starts at a random
+//! time while the clients run.
 
 use crate::fuzz::choices::WeightedChoices;
 use crate::fuzz::config::drift;
@@ -69,7 +69,8 @@ const DISKS: [(u64, FaultChoice); 5] = [
 
 const CLOCKS: [(u64, FaultChoice); 2] = [(1, FaultChoice::ClockDrift), (1, FaultChoice::ClockJump)];
 
-/// Clock faults with higher weights, for the `jwt` profile, in which token expiry depends on clocks.
+/// Clock faults with increased weights. The `jwt` fuzzing profile uses them, because the expiry of JWTs depends on the
+/// members' clocks.
 const FREQUENT_CLOCK_FAULTS: [(u64, FaultChoice); 2] =
     [(6, FaultChoice::ClockDrift), (14, FaultChoice::ClockJump)];
 
@@ -148,8 +149,8 @@ fn direction(rng: &mut Rng) -> Direction {
     }
 }
 
-/// Splits the members into two non-empty groups. Returns `None` if all members end up in one group, as a single member
-/// always does.
+/// Splits the members at random into two groups. Returns `None` if one group is empty, which is always the case in a
+/// single-member cluster.
 fn sides(cluster: &Cluster, rng: &mut Rng) -> Option<(Vec<u64>, Vec<u64>)> {
     let alone = rng.between(1, cluster.members);
     let (a, b): (Vec<u64>, Vec<u64>) =

@@ -1,5 +1,5 @@
-//! Adapts a generated plan to JWTs: chooses the signing method, the members that handle logins, and the tokens that are
-//! signed outside the cluster.
+//! Adapts a generated plan to JWTs. Chooses the signing method, the members that handle logins, and the logins that are
+//! replaced by a JWT that the client signs itself.
 
 use crate::plan::{
     Client, Cluster, ExternalJwt, Fault, FaultKind, JwtConfig, MemberSelector, Plan,
@@ -14,7 +14,8 @@ const METHODS: [&str; 6] = ["EdDSA", "EdDSA", "ES256", "ES256", "HS256", "RS256"
 /// Choices for the token TTL, in seconds. The short ones expire during the run.
 const TTLS_S: [u64; 5] = [2, 4, 10, 60, 300];
 
-/// Bound on most clock jumps, in milliseconds. It is of the same order as the token TTLs.
+/// Upper bound on the size of most clock jumps, in milliseconds. It is of the same order of magnitude as the token
+/// TTLs.
 const JUMP_MS_MAX: i64 = 12_000;
 
 /// Switches a broad plan to JWTs.
@@ -67,8 +68,8 @@ fn loses_only_signer(config: &JwtConfig, cluster: &Cluster, faults: &[Fault]) ->
         && faults.iter().any(stops_member_1)
 }
 
-/// Directs most logins to members that can sign. For clients without `retry`, replaces some logins with externally
-/// signed tokens.
+/// Directs most logins to members that have the JWT signing key. In clients without `retry`, replaces some logins with
+/// a JWT that the client signs itself.
 fn adapt_logins(clients: &mut [Client], config: &JwtConfig, cluster: &Cluster, rng: &mut Rng) {
     let signs = |member: &u64| !config.verify_only.contains(member);
     let signers: Vec<u64> = (1..=cluster.members).filter(signs).collect();
@@ -87,7 +88,8 @@ fn adapt_logins(clients: &mut [Client], config: &JwtConfig, cluster: &Cluster, r
     }
 }
 
-/// Replaces a login with an AuthStatus call, whose auth revision is used to sign a token outside the cluster.
+/// Replaces a login with an AuthStatus call. The client then signs a JWT for `user` itself, using the auth revision
+/// from the response.
 fn replace_login_with_external_token(step: &mut Step, user: String, rng: &mut Rng) {
     step.op = Op::AuthStatus {};
     step.when.issue = Some(ExternalJwt {

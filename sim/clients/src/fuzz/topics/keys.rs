@@ -11,7 +11,7 @@ use crate::plan::{Client, Step};
 use crate::rng::Rng;
 use gatehouse_judge::record::{Compare, Op, Operand};
 
-/// Fraction of the broad plans that have the boundary-value client.
+/// Fraction of the broad plans that have a client that sends boundary values to detect off-by-one errors.
 const SEED_SHARE: f64 = 0.3;
 
 /// A range end that sorts after all keys of a plan.
@@ -63,8 +63,8 @@ fn watches(newest: i64) -> Vec<Op> {
     (newest..newest + 12).map(watch).collect()
 }
 
-/// Returns compactions, each followed by reads at and next to the compacted revision. A value that was overwritten just
-/// after that revision must still be readable at it.
+/// Returns compactions, each followed by reads at the compacted revision and at the revisions directly before and after
+/// it. A value that was overwritten just after the compacted revision must still be readable at the compacted revision.
 fn around_a_compaction(newest: i64, rng: &mut Rng) -> Vec<Op> {
     let mut ops = Vec::new();
     let mut revision = newest;
@@ -95,7 +95,8 @@ fn missing_key_comparisons(rng: &mut Rng) -> Vec<Op> {
         .collect()
 }
 
-/// Returns reads of empty and inverted ranges. The caller is not permitted to read all keys between the two bounds.
+/// Returns reads of key ranges whose end is equal to or before their start. The user who sends them may not read every
+/// key between the two bounds.
 fn inverted_ranges() -> Vec<Op> {
     let ranges = [("c", "a"), ("a", "a"), ("d", "b"), ("b", "a")];
     ranges.map(|(key, end)| range_get(key, end, 0)).into()

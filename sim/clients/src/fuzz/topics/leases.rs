@@ -1,5 +1,6 @@
-//! Lease workloads. In broad plans, the main clients attach keys to leases, and grant, renew, revoke and query them.
-//! Focused plans race leases with their expiry, or renew many leases over one keep-alive stream.
+//! Lease workloads. In broad plans, the main clients attach keys to leases, and grant, renew, revoke and query the
+//! leases. In focused plans, calls race with the expiry of their leases, or a client renews many leases over one
+//! keep-alive stream.
 
 use crate::fuzz::calls::mix::WorkloadCallKind::{Delete, Get, Lease, PermissionChange, Put, Txn};
 use crate::fuzz::calls::mix::{OVERDUE_MS, WorkloadGenerator, grant_leases};
@@ -14,7 +15,7 @@ use gatehouse_judge::record::Op;
 /// Fraction of the broad plans that use leases.
 const SEED_SHARE: f64 = 0.3;
 
-/// Probability that a lease call is inserted before a step, and also the probability that a put gets a lease.
+/// Probability that a lease call is inserted before a step. The same probability decides whether a put gets a lease.
 const STEP_SHARE: f64 = 0.4;
 
 /// The kind of a generated lease call.
@@ -36,8 +37,8 @@ const KIND_WEIGHTS: [(u64, LeaseCallKind); 5] = [
     (1, LeaseCallKind::List),
 ];
 
-/// Range of the TTLs of the leases granted in the set-up, in seconds. They outlast the set-up but expire during most
-/// runs.
+/// Minimum and maximum TTL of the leases granted in the set-up, in seconds. The leases outlast the set-up, but expire
+/// during most runs.
 const INITIAL_TTL_S: (u32, u32) = (6, 12);
 
 /// For some seeds, adds leases to the set-up and lease calls to the clients.

@@ -1,4 +1,5 @@
-//! Workloads in which clients compete for one lock or one election. In focused plans, root interferes while they wait.
+//! Workloads in which clients compete for one lock or one election of etcd's Lock and Election services. In focused
+//! plans, root also revokes the leases, keys and permissions of the waiting clients.
 
 use crate::fuzz::focused_builder::FocusedPlanBuilder;
 use crate::fuzz::ops::{grant_permission, grant_role};
@@ -11,7 +12,8 @@ use gatehouse_judge::text::Text;
 /// Fraction of the broad plans that have a lock or an election.
 const SEED_SHARE: f64 = 0.15;
 
-/// Base of the lease IDs in broad plans. It is above the IDs that other clients use.
+/// Offset added to a client's number to get the ID of the lease with which it takes the lock. It is above the lease IDs
+/// that other workloads use.
 const LEASE_ID_BASE: i64 = 100;
 
 /// Choices for the timeout of a Lock or Campaign, in milliseconds. Some calls acquire the lock in time and some do not.
@@ -20,10 +22,10 @@ const ACQUIRE_TIMEOUTS_MS: [u64; 3] = [200, 1_000, 8_000];
 /// Longest pause before a step, in milliseconds.
 const PAUSE_MS: u64 = 400;
 
-/// Fraction of those broad plans that use an election (Campaign and Proclaim) instead of a lock.
+/// Probability that the competing clients of a broad plan use an election (Campaign and Proclaim) instead of a lock.
 const ELECTION_SHARE: f64 = 0.4;
 
-/// Probability that a client unlocks or resigns. Otherwise the lock is released when its lease expires.
+/// Probability that a client unlocks or resigns. Otherwise the lock is released when the client's lease expires.
 const RELEASE_SHARE: f64 = 0.6;
 
 /// For some seeds, adds clients that compete for one lock or election. Some wait, some time out, and some let their
@@ -62,8 +64,9 @@ fn contender_steps(lease: i64, is_election: bool, rng: &mut Rng) -> Vec<Step> {
     steps
 }
 
-/// Returns the calls that acquire and release the lock `name`. With `election_values`, returns a campaign and a
-/// proclamation with those values instead, followed by a resignation with `elected`.
+/// Returns a Lock and an Unlock call for `name`. If `election_values` is set, returns Campaign, Proclaim and Resign
+/// instead. Campaign and Proclaim carry the two values, and Resign carries `elected` as the create revision of the
+/// leader key.
 fn round_ops(
     name: &str,
     lease: i64,
@@ -106,7 +109,7 @@ fn round_ops(
 /// Name of the lock or election in focused plans, and of the role that may use it.
 const NAME: &str = "queue";
 
-/// The user and lease ID of each waiting client.
+/// The user and lease ID of each client that competes for the lock or election.
 const WAITERS: [(&str, i64); 4] = [("alice", 1), ("bob", 2), ("boss", 3), ("boss", 4)];
 
 /// Adds users who wait for a lock or an election while root revokes their leases, deletes their keys and changes
@@ -152,7 +155,7 @@ pub(in crate::fuzz) fn add_focused(builder: &mut FocusedPlanBuilder, rng: &mut R
     }
 }
 
-/// Returns one round of calls that acquire the lock or leadership, use it, and usually release it.
+/// Returns the calls that acquire the lock or win the election once, and usually release it or resign afterwards.
 fn acquire_and_release(is_election: bool, lease: i64, round: u64, rng: &mut Rng) -> Vec<Op> {
     let value_for = |text: &str| format!("{lease} {text} {round}");
     let values = is_election.then(|| ["stands", "leads"].map(value_for));

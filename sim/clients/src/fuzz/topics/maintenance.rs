@@ -1,5 +1,6 @@
-//! Maintenance workloads, sent by root and by callers without permission. Broad plans transfer leadership, defragment,
-//! compact, and list members and alarms. Focused plans make alarm and learner calls in arbitrary order.
+//! Maintenance workloads, sent by root and by callers without permission. In broad plans, clients transfer leadership,
+//! defragment, compact, and list members and alarms. In focused plans, clients make calls that manage alarms and
+//! learners, in random order.
 
 use crate::fuzz::calls::requests::{RequestGenerator, lease_call};
 use crate::fuzz::choices::WeightedChoices;
@@ -90,8 +91,8 @@ fn op(kind: MaintenanceCallKind, cluster: &Cluster, rng: &mut Rng) -> Op {
     }
 }
 
-/// Adds the maintenance workload to a single-member plan. The learners never start, so the member alone remains a
-/// quorum.
+/// Adds the maintenance workload to a single-member plan. The learners that it adds never start, so the one member
+/// remains a quorum on its own.
 pub(in crate::fuzz) fn add_focused(builder: &mut FocusedPlanBuilder, rng: &mut Rng) {
     builder.plan.cluster.spares = 2;
     let learner = |new| Op::MemberAdd { new, learner: true };

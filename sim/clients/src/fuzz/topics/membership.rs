@@ -1,6 +1,8 @@
-//! Membership changes. In broad plans, a voter is added, a learner is added and promoted, a member is removed, or a
-//! dead member is replaced, and a user without permission also tries to remove members. Only one member changes at a
-//! time, so that the others keep a quorum. In focused plans, a member joins while another topic runs.
+//! Workloads that change the membership.
+//!
+//! A broad plan adds a voter, adds and promotes a learner, removes a member, or replaces a dead member. A user without
+//! permission also tries to remove members. Only one member changes at a time, so that the others keep a quorum. In a
+//! focused plan, a member joins while another workload runs.
 
 use crate::fuzz::focused_builder::FocusedPlanBuilder;
 use crate::fuzz::profile::Profile;
@@ -20,7 +22,7 @@ fn seed_share(profile: Profile) -> f64 {
     }
 }
 
-/// Number of attempts at each change. A change is rejected while members are unreachable or lagging.
+/// Number of attempts at each membership change. A change is rejected while members are unreachable or lagging.
 const ATTEMPTS: u64 = 3;
 
 /// Longest pause between two steps, in milliseconds.
@@ -140,7 +142,7 @@ fn client(name: &str, steps: Vec<Step>) -> Client {
     }
 }
 
-/// Adds member 4, and in some plans restarts it while it catches up.
+/// Makes a fourth member join the three-member cluster. In some plans, the new member restarts while it catches up.
 pub(in crate::fuzz) fn add_focused(builder: &mut FocusedPlanBuilder, rng: &mut Rng) {
     let (new, learner) = (4, rng.chance(0.5));
     let label = || Some("added".to_owned());

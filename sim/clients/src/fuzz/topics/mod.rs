@@ -1,8 +1,12 @@
-//! The workload of generated plans, with one module for each topic.
+//! The workloads of generated plans, with one module for each topic, such as leases or watches. The modules do not use
+//! each other.
 //!
-//! In each module, `add_broad` extends a broad plan for some seeds, with races and edge cases that random calls rarely
-//! produce. It has its own RNG, and appends its clients so that the other clients keep their numbers. `add_focused`
-//! adds the topic to a focused plan. Topics do not use each other.
+//! Most modules have two entry points:
+//!
+//! - `add_broad` extends a broad plan (many workloads, random faults) for some seeds, with races and edge cases that
+//!   random calls rarely produce. It has its own RNG, and adds its clients at the end so that the other clients keep
+//!   their numbers.
+//! - `add_focused` adds the workload to a focused plan (one workload, one fault scenario).
 
 pub(super) mod auth;
 pub(super) mod jwt;

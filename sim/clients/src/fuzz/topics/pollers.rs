@@ -1,5 +1,5 @@
-//! Generates clients that poll one member with calls that it serves from local state, whether it is up, starting or
-//! joining.
+//! Generates clients that poll one member with calls that the member serves from its local state, such as serializable
+//! reads and health checks. The member may be running, starting or joining.
 
 use crate::fuzz::focused_builder::FocusedPlanBuilder;
 use crate::fuzz::initial_state::KEYS;
@@ -9,14 +9,14 @@ use crate::plan::{Client, Cluster, MemberSelector};
 use crate::rng::Rng;
 use gatehouse_judge::record::{HealthProbe, Op};
 
-/// Fraction of the broad plans that have a poller.
+/// Fraction of the broad plans that have a client that polls one member.
 const SEED_SHARE: f64 = 0.25;
 
-/// Time over which a broad plan's poller spreads its calls, in milliseconds. It equals the period in which faults can
-/// start.
+/// Time over which the polling client of a broad plan spreads its calls, in milliseconds. It equals the period in which
+/// faults can start.
 const BROAD_PLAN_MS: u64 = 7_000;
 
-/// Number of calls that a poller makes after its login.
+/// Number of calls that a polling client makes after its login.
 const CALLS: u64 = 24;
 
 const PROBES: [HealthProbe; 4] = [
@@ -26,7 +26,8 @@ const PROBES: [HealthProbe; 4] = [
     HealthProbe::Livez,
 ];
 
-/// For some seeds, adds a client that polls a random machine, which may be a spare.
+/// For some seeds, adds a client that polls a random member. The target may be a spare machine that has not joined the
+/// cluster yet.
 pub(in crate::fuzz) fn add_broad(clients: &mut Vec<Client>, cluster: &Cluster, rng: &mut Rng) {
     if rng.chance(SEED_SHARE) {
         let member = rng.between(1, cluster.machines());
@@ -34,7 +35,8 @@ pub(in crate::fuzz) fn add_broad(clients: &mut Vec<Client>, cluster: &Cluster, r
     }
 }
 
-/// Adds a client that polls the member that restarts or joins, if the nemesis has named one.
+/// Adds a client that polls `builder.starting_member`, the member that restarts or joins. Does nothing if there is no
+/// such member.
 pub(in crate::fuzz) fn add_focused(builder: &mut FocusedPlanBuilder, rng: &mut Rng) {
     if let Some(member) = builder.starting_member {
         builder

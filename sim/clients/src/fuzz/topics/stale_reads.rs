@@ -31,7 +31,8 @@ pub(in crate::fuzz) fn add_focused(builder: &mut FocusedPlanBuilder, rng: &mut R
 
 const ROUNDS: u64 = 5;
 
-/// Adds a client that makes a change on one member and immediately depends on the change on another member.
+/// Adds a client that makes a change through one member, then immediately sends another member a call that must see the
+/// change.
 pub(in crate::fuzz) fn add_dependent_calls(builder: &mut FocusedPlanBuilder, rng: &mut Rng) {
     let lagging_member = builder.lagging_member.map_or(
         MemberSelector::Named(MemberRole::Follower),
@@ -54,7 +55,7 @@ pub(in crate::fuzz) fn add_dependent_calls(builder: &mut FocusedPlanBuilder, rng
     }
 }
 
-/// Generates changes, and a call that must observe them.
+/// Generates calls that change the state, and one later call that must see those changes.
 fn generate_round(round: u64, rng: &mut Rng) -> (Vec<Op>, Op) {
     let name = format!("new-{round}");
     let text = || name.as_str().into();

@@ -10,28 +10,30 @@ use crate::rng::Rng;
 /// Fraction of the broad plans that test token expiry.
 const SEED_SHARE: f64 = 0.1;
 
-/// Token TTL in those broad plans, in milliseconds.
+/// Token TTL in the broad plans that test token expiry, in milliseconds.
 const BROAD_TTL_MS: u64 = 2_000;
 
-/// Idle time after which a use of the token races with its expiry. One tick is a tenth of the TTL.
+/// Time for which a client leaves its token unused, so that the next use races with the token's expiry. It is slightly
+/// longer than the TTL.
 const IDLE_UNTIL_EXPIRY_MS: Span = Span {
     low: BROAD_TTL_MS * 11 / 10,
     high: BROAD_TTL_MS * 12 / 10 + 50,
 };
 
-/// Idle time after which the token must have expired. Expiry is due 1.5 TTLs after the last use, unless the leader has
-/// changed since.
+/// Time for which a client leaves its token unused, so that the token must have expired. A token must expire within 1.5
+/// TTLs of its last use, unless the leader has changed in that time.
 const IDLE_PAST_EXPIRY_MS: Span = Span {
     low: BROAD_TTL_MS * 2,
     high: BROAD_TTL_MS * 3,
 };
 
-/// Fraction of those broad plans in which the clients come back after the expiry.
+/// Probability that the clients of a token-expiry workload use their tokens again only after the tokens must have
+/// expired.
 const PAST_EXPIRY_SHARE: f64 = 0.3;
 
-/// For some seeds, shortens the token TTL and adds clients that use their tokens just as the tokens are about to
-/// expire, so that the report of the use races with the expiry. In some plans, the clients come back only after the
-/// tokens must have expired.
+/// For some seeds, shortens the token TTL and adds clients that use their tokens just before they expire. The member's
+/// proposal to refresh a token then races with the leader's proposal to expire it. In some plans, the clients instead
+/// wait until the tokens must have expired.
 pub(in crate::fuzz) fn add_broad(
     clients: &mut Vec<Client>,
     tokens: &mut SimpleTokenConfig,

@@ -1,4 +1,5 @@
-//! Watch workloads: clients that only watch in broad plans, and long watches with all their options in focused plans.
+//! Watch workloads. Broad plans get clients that do nothing but watch. Focused plans get long watches that use all
+//! watch options.
 
 use crate::fuzz::calls::admin::any_password;
 use crate::fuzz::calls::mix::WorkloadCallKind::{
@@ -16,7 +17,8 @@ use gatehouse_judge::record::Op;
 /// Fraction of the broad plans that have watches.
 const SEED_SHARE: f64 = 0.3;
 
-/// Maximum duration of a watch in a broad plan, in milliseconds. It spans several auth changes by a busy admin.
+/// Maximum duration of a watch in a broad plan, in milliseconds. It is long enough for a busy admin client to make
+/// several auth changes.
 const FOR_MS_MAX: u64 = 3_000;
 
 /// For some seeds, adds clients that watch. They are appended, so that the other clients keep their numbers.

@@ -27,7 +27,7 @@ impl Plan {
     }
 }
 
-/// Checks the size of a clock drift or clock jump. Accepts all other kinds of faults.
+/// Validates the size of a clock drift or clock jump. Returns `Ok` for any other kind of fault.
 pub(super) fn check_fault(field: &str, kind: &FaultKind) -> CheckResult {
     match kind {
         FaultKind::ClockDrift { ppm, .. } => {

@@ -1,4 +1,4 @@
-//! Validates a plan's bandwidth, sync time and CPU time.
+//! Validates a plan's settings for network bandwidth, disk sync duration and CPU time.
 
 use super::value::{CheckResult, invalid, latency};
 use crate::plan::Plan;
@@ -6,7 +6,7 @@ use crate::plan::Plan;
 /// Maximum of `network.bandwidth_kbit`: 100 Gbit/s.
 const BANDWIDTH_KBIT_MAX: u64 = 100_000_000;
 
-/// Maximum of `cluster.row_us`: one second.
+/// Maximum of `cluster.row_us`, the CPU time per database row: one second.
 const ROW_US_MAX: u64 = 1_000_000;
 
 impl Plan {

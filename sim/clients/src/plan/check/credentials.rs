@@ -5,7 +5,7 @@ use crate::plan::jwt::METHODS;
 use crate::plan::{Plan, Step};
 use gatehouse_judge::record::Op;
 
-/// Maximum JWT lifetime, in seconds: ten days, which exceeds any possible clock error.
+/// Maximum JWT lifetime, in seconds. The value is ten days, which is more than a member's clock can be off in a plan.
 const TTL_S_MAX: u64 = 864_000;
 
 /// The CNs for which the simulator has client certificates.
@@ -67,7 +67,8 @@ impl Plan {
         Ok(())
     }
 
-    /// Checks a step's `issue`. The step must read the auth revision, and the cluster must accept JWTs.
+    /// Validates a step's `issue` field, which makes the client sign a JWT itself. The step must be an `auth-status`
+    /// call, and the cluster must use JWTs.
     pub(super) fn check_external_jwt(&self, field: &str, step: &Step) -> CheckResult {
         let Some(issue) = &step.when.issue else {
             return Ok(());

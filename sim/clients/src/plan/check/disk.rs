@@ -3,19 +3,20 @@
 use super::value::{CheckResult, invalid, latency};
 use crate::plan::{FaultKind, Plan, Span};
 
-/// Maximum number of disk operations before a power cut. This is a few thousand commits.
+/// Maximum number of disk operations that a `power-cut` fault can wait for. This corresponds to a few thousand commits
+/// to disk.
 const OPERATIONS_MAX: u64 = 100_000;
 /// Maximum number of bytes that one fault corrupts.
 const ROT_BYTES_MAX: u64 = 4_096;
-/// Maximum of `next`, the number of operations that a `disk-error` fault fails.
+/// Maximum number of disk operations that one `disk-error` fault can make fail (its field `next`).
 const FAILING_MAX: u64 = 1_000_000;
-/// Maximum free space on a full disk, in bytes.
+/// Maximum free space that a `disk-full` fault can leave on a disk, in bytes.
 const ROOM_BYTES_MAX: u64 = 1 << 30;
 
 impl Plan {
-    /// Checks that disk corruption and disk loss leave a quorum. A member with a corrupted or lost store may never
-    /// return, and is not replaced. The targets of faults are not known in advance, so each fault is assumed to hit a
-    /// different member.
+    /// Checks that a quorum survives the plan's `disk-rot` and `disk-loss` faults. A member with a corrupted or lost
+    /// store may never return, and is not replaced. The targets of faults are not known in advance, so each fault is
+    /// assumed to hit a different member.
     pub(super) fn check_rot(&self) -> CheckResult {
         let loses_store = |kind: &FaultKind| {
             matches!(kind, FaultKind::DiskRot { .. } | FaultKind::DiskLoss { .. })
@@ -34,7 +35,7 @@ impl Plan {
     }
 }
 
-/// Checks the parameters of a disk fault. Accepts all other kinds of faults.
+/// Validates the parameters of a disk fault. Returns `Ok` for any other kind of fault.
 pub(super) fn check_fault(field: &str, kind: &FaultKind) -> CheckResult {
     match kind {
         FaultKind::PowerCut { operations, .. } => {

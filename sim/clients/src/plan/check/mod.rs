@@ -1,6 +1,6 @@
-//! Validates plans that parse but cannot be run. It rejects numbers out of range, steps that wait for each other, and
-//! references to members, labels, delay windows or planted bugs that do not exist. Each error names the field and says
-//! what is allowed.
+//! Detects plans that parse but cannot be run. Validation rejects numbers out of range, steps that wait for each other,
+//! and unknown members, step labels, delay windows or planted bugs. Each error names the field and says what is
+//! allowed.
 
 mod clock;
 mod cost;
@@ -29,7 +29,8 @@ use value::{CheckResult, invalid, latency, name, rate, span, time};
 pub const MEMBERS_MAX: u64 = 7;
 /// Maximum number of clients. Each is a task with a connection to every member.
 pub(super) const CLIENTS_MAX: u64 = 64;
-/// Minimum token TTL, in heartbeats. Members report token use four times per TTL, and only on a tick.
+/// Minimum TTL of simple tokens, in heartbeat intervals. A member proposes the refresh of a used token up to four times
+/// per TTL, and can do so only on a raft tick.
 pub(super) const TOKEN_TTL_HEARTBEATS_MIN: u64 = 10;
 /// Maximum number of steps in a plan, counting repetitions. Keeps histories within the checker's limits.
 pub(super) const STEPS_MAX: u64 = 10_000;
@@ -366,8 +367,8 @@ impl Plan {
         transaction::check(field, &step.op, 1)
     }
 
-    /// Checks the member that `op` names. Only a spare can be added or promoted, while any machine can be removed, made
-    /// leader or named in an alarm.
+    /// Validates the member number in `op`. Only a spare machine (one that is not an initial member) can be added or
+    /// promoted. Any machine can be removed, made leader or named in an alarm.
     fn check_target_member(&self, field: &str, op: &Op) -> CheckResult {
         let path = |name: &str| format!("{field}, {name}");
         match op {
@@ -449,8 +450,8 @@ impl Plan {
         Ok(())
     }
 
-    /// Checks that every user who logs in is created by some step. Any other login is assumed to be a typo, unless its
-    /// step sets `expect`.
+    /// Checks that every user who logs in is created by some step. A login as any other user is rejected as a likely
+    /// typo, unless the login step sets `expect`.
     fn check_users(&self) -> CheckResult {
         let created: BTreeSet<&str> = self
             .steps()

@@ -4,11 +4,12 @@ use super::value::{CheckResult, invalid};
 use crate::plan::Plan;
 use gatehouse_judge::record::Retention;
 
-/// Allowed retention times, in milliseconds. Members check ten times per retention period, and a run lasts at most an
-/// hour.
+/// Allowed retention times for automatic compaction, in milliseconds. The lower bound exists because members check for
+/// compaction ten times per retention period. The upper bound is the longest possible run, one hour.
 const TIME_MS: std::ops::RangeInclusive<u64> = 100..=3_600_000;
 
-/// Maximum number of retained revisions, which is the highest revision that a history can hold.
+/// Maximum number of revisions that automatic compaction can retain. It equals the highest revision that a recorded
+/// test history can hold.
 const REVISIONS_MAX: u64 = u32::MAX as u64;
 
 impl Plan {

@@ -7,7 +7,7 @@ use gatehouse_judge::record::Op;
 /// Maximum number of calls that one step sends at once.
 const IN_FLIGHT_MAX: u64 = 1_000;
 
-/// Checks how a step is sent. `client` is `None` for a set-up step.
+/// Validates the step's fields `in_flight`, `resume` and `json`. `client` is `None` for a set-up step.
 pub(super) fn check(field: &str, step: &Step, client: Option<&Client>) -> CheckResult {
     let when = &step.when;
     if let Some(count) = when.in_flight {

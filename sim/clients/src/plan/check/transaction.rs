@@ -1,7 +1,8 @@
 //! Validates the operations of steps. Rejects:
 //!
 //! - transactions that nest too deeply, are too large, or contain anything but key-value calls;
-//! - reads at negative revisions, which mean the newest revision or, in a transaction, a compacted one;
+//! - reads at negative revisions, which the server treats as the newest revision, or as a compacted one inside a
+//!   transaction;
 //! - lease ID 0, for which the server would choose the ID;
 //! - watches on empty ranges.
 
@@ -11,15 +12,15 @@ use gatehouse_judge::record::Op;
 
 /// Maximum number of comparisons in a transaction, and of operations in each branch. Equals the server's default.
 const TXN_OPS_MAX: usize = 128;
-/// Maximum nesting depth of transactions, counting the outermost. It is far above practical use, and far below the
-/// nesting limit of a message.
+/// Maximum nesting depth of transactions, counting the outermost. It is far more than real clients use, and far less
+/// than the nesting limit of a protobuf message.
 const TXN_DEPTH_MAX: usize = 8;
 
 /// Maximum duration of a watch, in milliseconds. No run lasts longer.
 const WATCH_MS_MAX: u64 = 3_600_000;
 
-/// Checks `op` if it is a transaction, a read, a watch or a call that needs a lease ID. `depth` is the nesting depth of
-/// `op`, starting at 1.
+/// Validates `op` if it is a transaction, a read, a watch or a call that needs a lease ID. `depth` is the nesting depth
+/// of `op`, starting at 1.
 pub(super) fn check(field: &str, op: &Op, depth: usize) -> CheckResult {
     if let Op::Get { revision, .. } | Op::GetWith { revision, .. } = op
         && *revision < 0

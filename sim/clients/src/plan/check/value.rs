@@ -2,7 +2,8 @@
 
 use crate::plan::Span;
 
-/// Maximum of any time in a plan, including the length of a run, in milliseconds of virtual time.
+/// Upper limit for every duration and point in time in a plan, including the length of a run, in milliseconds of
+/// virtual time.
 const TIME_MS_MAX: u64 = 3_600_000;
 /// Maximum length of a name or label, in bytes.
 const NAME_BYTES_MAX: usize = 100;

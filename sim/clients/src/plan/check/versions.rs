@@ -25,7 +25,7 @@ impl Plan {
     }
 }
 
-/// Checks the version of a `restart` fault. Accepts all other kinds of faults.
+/// Validates the server version that a `restart` fault installs. Returns `Ok` for any other kind of fault.
 pub(super) fn check_fault(field: &str, kind: &FaultKind) -> CheckResult {
     match kind {
         FaultKind::Restart {

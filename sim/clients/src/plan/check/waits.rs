@@ -1,4 +1,4 @@
-//! Rejects plans whose steps deadlock by waiting for each other's labels.
+//! Rejects plans whose steps deadlock by waiting for each other.
 
 use super::value::{CheckResult, invalid};
 use crate::plan::{Client, Plan, Step};
@@ -29,8 +29,9 @@ impl Plan {
     }
 }
 
-/// Consumes steps for as long as any client can proceed. On a deadlock, returns the first blocked field and the label
-/// that it waits for.
+/// Removes steps from the front of each client's list until every client has finished or is blocked. `done` collects
+/// the labels of the removed steps. On a deadlock, returns the path of the first blocked step's wait field, and the
+/// label that it waits for.
 fn advance<'p>(
     clients: &mut Vec<(&'p Client, &'p [Step])>,
     done: &mut BTreeSet<&'p str>,

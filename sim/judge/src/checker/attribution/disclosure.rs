@@ -1,4 +1,4 @@
-//! Detects data that a wrong serializable read disclosed.
+//! Detects whether a wrongly allowed serializable read disclosed data that was written after its caller lost access.
 
 use crate::checker::evidence::ClientCall;
 use crate::checker::findings::PropertyViolation;
@@ -6,8 +6,8 @@ use crate::checker::pass::ReplayPass;
 use crate::model::Refusal;
 use crate::record::{Outcome, Reply};
 
-/// Extends the violation of a serializable read if the read returned data that was written after its caller had lost
-/// access.
+/// Adds a remark to the violation message of a serializable read if the read returned data that was written after its
+/// caller had lost access.
 pub(crate) fn annotate(
     pass: &ReplayPass<'_>,
     call: &ClientCall<'_>,

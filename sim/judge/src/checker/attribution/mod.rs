@@ -1,7 +1,8 @@
-//! Determines which property a wrong decision violates.
+//! Determines which property is violated when the cluster wrongly accepts or rejects a call.
 //!
-//! [`reasons`] describes the change that granted or revoked a permission or token, [`required_access`] detects errors at range
-//! boundaries (P14), [`name_reuse`] detects reused names (P15), and [`responses`] compares responses.
+//! [`reasons`] describes the change that granted or revoked a permission or token, [`required_access`] detects mistakes
+//! at the boundaries of key ranges (P14), [`name_reuse`] detects mistakes with reused user and role names (P15), and
+//! [`responses`] compares responses.
 
 pub(crate) mod disclosure;
 pub(crate) mod name_reuse;
@@ -17,18 +18,19 @@ use crate::model::Refusal;
 use crate::record::{Op, Outcome};
 use reasons::ViolationReason;
 
-/// The decision that the cluster reported for a call, and the one that the model expects.
+/// Whether the cluster accepted or rejected a call, paired with what the reference model expects.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct DecisionComparison {
-    /// Index of the call's log entry, or of the view that served it.
+    /// Index of the call's log entry or, if it has none, the log index of the state from which it was answered.
     pub(crate) index: u64,
-    /// Whether the call was decided in a view and not at a log entry.
+    /// Whether the call was answered from a snapshot of the member's state (a read view), without a log entry.
     pub(crate) from_view: bool,
     pub(crate) expected: Result<(), Refusal>,
     pub(crate) reported: Result<(), Refusal>,
 }
 
-/// Builds the violation for a wrong decision. `detected_at` is the event that reveals it.
+/// Builds the violation for a call that was wrongly accepted, wrongly rejected or rejected with the wrong error.
+/// `detected_at` is the history event that reveals the violation.
 pub(crate) fn wrong_decision(
     pass: &ReplayPass<'_>,
     call: &ClientCall<'_>,
@@ -86,10 +88,10 @@ pub(crate) fn wrong_decision(
     }
 }
 
-/// Builds the violation for a read that was ordered before a call that it should have seen.
+/// Builds the violation for a stale linearizable read, which missed a call that had returned before the read was sent.
 ///
-/// `expected` is the expected decision at the lowest index that the read should have seen, or `None` if the replay did not
-/// reach that index.
+/// `expected` says whether the model accepts the read at the lowest log index that the read should have seen. It is
+/// `None` if the replay did not reach that index.
 pub(crate) fn outdated_read(
     pass: &ReplayPass<'_>,
     call: &ClientCall<'_>,
@@ -134,7 +136,7 @@ pub(crate) fn outdated_read(
     })
 }
 
-/// Returns the property and the reason for a call that was allowed without permission.
+/// Returns the violated property and an explanation for a call that was allowed although the caller lacked permission.
 fn wrongly_allowed(
     pass: &ReplayPass<'_>,
     call: &ClientCall<'_>,
@@ -180,7 +182,7 @@ fn wrongly_allowed(
     (property, reasons::no_permission(pass, user, revocation))
 }
 
-/// Returns the property and the reason for a call that was denied although the caller had permission.
+/// Returns the violated property and an explanation for a call that was denied although the caller had permission.
 fn wrongly_refused(
     pass: &ReplayPass<'_>,
     call: &ClientCall<'_>,
@@ -214,7 +216,8 @@ fn wrongly_refused(
     (property, reasons::has_permission(pass, user, last_grant))
 }
 
-/// Returns the property and the reason for a wrong decision that concerns the request and not the caller's access.
+/// Returns the violated property and an explanation for any other wrongly accepted or rejected call, where the mistake
+/// concerns the request itself and not the caller's permissions.
 fn other_wrong_decision(
     pass: &ReplayPass<'_>,
     call: &ClientCall<'_>,
@@ -253,7 +256,7 @@ fn other_wrong_decision(
     (property, (should, Vec::new()))
 }
 
-/// Whether the call's member had applied `index` before the call was sent.
+/// Whether the member that handled `call` had applied log index `index` before the call was sent.
 fn had_applied(pass: &ReplayPass<'_>, call: &ClientCall<'_>, index: u64) -> bool {
     pass.evidence
         .applied_indices
@@ -268,8 +271,8 @@ fn describe_decision(decision: Result<(), Refusal>) -> String {
     }
 }
 
-/// Whether the call administers users, roles, the auth setting or the cluster. Login and AuthStatus are open to every
-/// caller.
+/// Whether the call administers users, roles, the cluster or whether auth is enabled. Login and AuthStatus do not
+/// count, because any caller may send them.
 fn is_admin(op: &Op) -> bool {
     !matches!(
         op,

@@ -1,7 +1,7 @@
-//! Detects violations that involve reused names (P15).
+//! Detects violations that involve reused user or role names (P15).
 //!
-//! A user or role that is deleted and recreated must start with nothing. This module computes the permissions that a
-//! buggy cluster would see if deletions did not remove role assignments.
+//! A user or role that is deleted and recreated must not inherit anything from its predecessor. To recognise that bug,
+//! this module computes the permissions that users would have if deletions did not remove role assignments.
 
 use crate::checker::pass::{AuthChange, ReplayPass};
 use crate::model::Accounts;
@@ -13,14 +13,15 @@ use std::collections::{BTreeMap, BTreeSet};
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct LostRole {
     pub(crate) deleted: AuthChange,
-    /// The change that recreated the deleted user or role, if any.
+    /// The auth change that created a new user or role with the deleted name, if any.
     pub(crate) recreated: Option<AuthChange>,
 }
 
 /// Role assignments removed by deletions, by user and role.
 type LostRoles = BTreeMap<(Text, Text), LostRole>;
 
-/// Returns a lost role of `user` if `op` would be allowed at `index` when recreated names inherited their old roles.
+/// Tests whether inherited roles would explain why `user` was allowed `op` at log index `index`. If `op` is allowed
+/// when a recreated user or role keeps the role assignments of its deleted namesake, returns such an assignment.
 pub(crate) fn inherited_role(
     pass: &ReplayPass<'_>,
     user: &str,
@@ -36,7 +37,8 @@ pub(crate) fn inherited_role(
     recreated.map(|(_, loss)| loss).next_back()
 }
 
-/// Returns the deletion that took `role` from `user`, unless the role was granted or revoked again up to `index`.
+/// Returns the deletion of the user or of the role through which `user` lost `role`. Returns `None` if there was none
+/// up to log index `index`, or if the role was granted to or revoked from the user afterwards.
 pub(crate) fn lost_role(
     pass: &ReplayPass<'_>,
     user: &str,
@@ -47,8 +49,8 @@ pub(crate) fn lost_role(
     losses.get(&(user.into(), role.into())).copied()
 }
 
-/// Returns the accounts at `index` of a buggy cluster in which a recreated user or role inherits its old role
-/// assignments.
+/// Simulates a bug in which a recreated user or role inherits the role assignments of its deleted namesake. Returns the
+/// resulting users and roles at log index `index`, and the assignments that deletions removed.
 fn accounts_with_inheritance(pass: &ReplayPass<'_>, index: u64) -> (Accounts, LostRoles) {
     let mut accounts = Accounts::default();
     let mut losses = LostRoles::new();
@@ -90,7 +92,8 @@ fn removed_assignments(accounts: &Accounts, op: &Op) -> BTreeSet<(Text, Text)> {
     }
 }
 
-/// Restores the lost assignments of the user or role that `op` recreates, if both the user and the role exist.
+/// Simulates wrong inheritance: if `op` recreates a user or role, restores the role assignments that its deletion
+/// removed. An assignment is restored only if both its user and its role exist.
 fn restore_assignments(
     accounts: &mut Accounts,
     losses: &mut LostRoles,

@@ -7,7 +7,7 @@ use crate::model::InvalidationCause;
 use crate::record::Op;
 use crate::words;
 
-/// Maximum number of a user's grants in a message, to keep it readable.
+/// Maximum number of a user's permissions that a violation message lists, to keep the message readable.
 const GRANTS_SHOWN: usize = 4;
 
 /// Text that explains a violation, and the numbers of the calls that it mentions.
@@ -84,7 +84,8 @@ fn invalid_jwt(pass: &ReplayPass<'_>, login: u64, index: u64) -> ViolationReason
     }
 }
 
-/// Describes the expiry or eviction of a token, with the login that evicted it. Returns `None` if neither happened.
+/// Describes how the token of the login call `login` expired or was evicted. For an eviction, also returns the call
+/// number of the later login that caused it. Returns `None` if neither happened.
 fn expired_or_evicted(pass: &ReplayPass<'_>, login: u64) -> Option<(String, Option<u64>)> {
     let token = pass.model.token(login)?;
     let end = token.invalidation?;
@@ -106,7 +107,8 @@ fn expired_or_evicted(pass: &ReplayPass<'_>, login: u64) -> Option<(String, Opti
     }
 }
 
-/// Explains that a deletion removed the user's role, and that recreating the name does not restore it.
+/// Explains that `user` lost a role when the user or the role was deleted, and that creating a new one with the same
+/// name does not restore it.
 pub(crate) fn role_lost_by_deletion(
     pass: &ReplayPass<'_>,
     user: &str,
@@ -165,7 +167,7 @@ pub(crate) fn has_permission(
     }
 }
 
-/// Explains why the call should not have been refused for a stale auth revision.
+/// Explains why the call should not have been rejected with etcd's "revision of auth store is old" error.
 pub(crate) fn revision_not_stale(
     pass: &ReplayPass<'_>,
     call: &ClientCall<'_>,
@@ -184,8 +186,8 @@ pub(crate) fn revision_not_stale(
     (text, vec![login])
 }
 
-/// Explains that no auth change justifies a stale-revision error without a JWT, and names the last change up to
-/// `index`.
+/// Explains why the "revision of auth store is old" error is wrong for a call that has no JWT. The text names the last
+/// auth change up to log index `index`.
 fn unrelated_auth_change(
     pass: &ReplayPass<'_>,
     call: &ClientCall<'_>,
@@ -208,7 +210,7 @@ fn unrelated_auth_change(
     (text, vec![last.call])
 }
 
-/// Lists the user's grants for a message, up to `GRANTS_SHOWN` of them.
+/// Formats up to `GRANTS_SHOWN` of the user's permissions for a violation message.
 pub(crate) fn describe_grants(pass: &ReplayPass<'_>, user: &str) -> String {
     let grants = pass.model.accounts().grants_of(user);
     let more = grants.len() > GRANTS_SHOWN;

@@ -1,5 +1,6 @@
-//! Lists the range permissions that a key-value call requires. The missing ones show whether a wrong decision disclosed
-//! data, and whether it was an error at a range boundary (P14).
+//! Lists the key range permissions that a key-value call requires. If a call was wrongly allowed, the permissions that
+//! its user lacked show whether the call disclosed data, and whether the mistake was at the boundary of a granted range
+//! (P14).
 
 use crate::model::{Accounts, Span};
 use crate::record::{GrantKind, Op};
@@ -13,7 +14,7 @@ pub(crate) struct RequiredAccess {
     pub(crate) is_nested: bool,
 }
 
-/// Returns every access that `op` requires. The list is empty if `op` touches no keys.
+/// Returns the key ranges that `op` needs permission to read or write. The list is empty if `op` touches no keys.
 pub(crate) fn of(op: &Op) -> Vec<RequiredAccess> {
     let mut needs = Vec::new();
     collect(op, 0, &mut needs);
@@ -71,16 +72,16 @@ fn collect(op: &Op, depth: u32, needs: &mut Vec<RequiredAccess>) {
     }
 }
 
-/// Returns the accesses that `op` requires and `user` is not permitted.
+/// Returns the key ranges that `op` needs to read or write but for which `user` lacks that permission.
 pub(crate) fn lacking(accounts: &Accounts, user: &str, op: &Op) -> Vec<RequiredAccess> {
     let lacks = |need: &RequiredAccess| !accounts.allows(user, need.to_write, &need.span);
     of(op).into_iter().filter(lacks).collect()
 }
 
-/// Whether every missing access overlaps or adjoins a range granted to `user`, so that a range boundary error would
-/// explain allowing the call.
+/// Whether every key range for which `user` lacks permission overlaps or adjoins a range that the user was granted. If
+/// so, a mistake at a range boundary would explain why `op` was wrongly allowed.
 ///
-/// An access in a nested transaction does not count, because it points to a bug in the handling of nesting.
+/// Returns `false` if such a range is in a nested transaction, because that points to a bug in the handling of nesting.
 pub(crate) fn is_missing_at_boundary(accounts: &Accounts, user: &str, op: &Op) -> bool {
     let lacking = lacking(accounts, user, op);
     let at_boundary = |need: &RequiredAccess| {
@@ -90,8 +91,9 @@ pub(crate) fn is_missing_at_boundary(accounts: &Accounts, user: &str, op: &Op) -
     !lacking.is_empty() && lacking.iter().all(at_boundary)
 }
 
-/// Whether some required access is covered only through range arithmetic: by several grants together, by an unbounded
-/// grant, or by a grant that adjoins another and may be merged with it.
+/// Whether a mistake at a range boundary could explain why `op` was wrongly denied. This is so if `op` needs a key
+/// range that is permitted only by several grants together, by a grant without an upper bound, or by a grant that the
+/// server may merge with an adjacent one.
 pub(crate) fn is_covered_at_boundary(accounts: &Accounts, user: &str, op: &Op) -> bool {
     of(op).iter().any(|need| {
         let held = granted_spans(accounts, user, need.to_write);
@@ -103,7 +105,8 @@ pub(crate) fn is_covered_at_boundary(accounts: &Accounts, user: &str, op: &Op) -
     })
 }
 
-/// Returns the range of each grant that lets `user` write (if `to_write`) or read.
+/// Returns the key ranges that `user` may write (if `to_write` is true) or read (otherwise), one for each granted
+/// permission.
 fn granted_spans(accounts: &Accounts, user: &str, to_write: bool) -> Vec<Span> {
     let unwanted = if to_write {
         GrantKind::Read

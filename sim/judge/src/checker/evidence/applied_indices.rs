@@ -37,7 +37,7 @@ impl AppliedIndices {
             .map_or(0, |steps| index_before(steps, event))
     }
 
-    /// Returns the highest applied index of the call's member at any time during the call.
+    /// Returns the highest index that the member which handled `call` had applied at any time during the call.
     pub(crate) fn max_during(&self, call: &ClientCall<'_>) -> u64 {
         let steps = self
             .members
@@ -51,7 +51,8 @@ impl AppliedIndices {
             .fold(index_before(steps, call.invoked.event), u64::max)
     }
 
-    /// Returns the first event from `event` on at which the member reports an applied index of at least `index`.
+    /// Returns the first event, at or after the event numbered `event`, in which `member` reports an applied index of
+    /// at least `index`.
     pub(crate) fn first_reaching(
         &self,
         member: u64,

@@ -1,5 +1,5 @@
-//! Real-time bounds. One scan of the events computes the log indices that each call may have seen, and checks that the
-//! calls' log positions agree with the order in which they were sent and returned.
+//! Computes, in one scan of a history's events, the range of log indices whose state each call may have seen. Also
+//! checks that the calls' log positions agree with the real-time order in which they were sent and returned.
 
 use super::describe;
 use super::log::AgreedLog;
@@ -12,44 +12,47 @@ use std::collections::BTreeMap;
 /// Bounds on the log indices whose state a call may have seen.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct IndexWindow {
-    /// Highest log position of any call that returned before this call was sent. A linearizable call must not use an
-    /// earlier state.
+    /// Lower bound for a linearizable call: the highest log index of any call that returned before this call was sent.
     pub(crate) low: u64,
-    /// The lower of `low` and the member's applied index when the call was sent. A read without ReadIndex may be this
-    /// stale.
+    /// Lower bound for a read that skips ReadIndex: the minimum of `low` and the member's applied index when the call
+    /// was sent.
     pub(crate) local_low: u64,
-    /// Lowest index that the call's member may serve: the highest one that it had served before the call was sent, even
-    /// across restarts. It is at least the index that the cluster had acknowledged when the member first started.
+    /// Lowest log index from which the member may answer this call. It is the highest index that the member had served
+    /// before the call was sent, even before a restart. It is also at least the highest index that the cluster had
+    /// acknowledged when the member first started.
     pub(crate) floor: u64,
     /// Highest index that any member had applied when the call returned.
     pub(crate) high: u64,
 }
 
-/// A read that was ordered before a call which had returned before the read was sent.
+/// A stale linearizable read: it did not see a call that had returned before the read was sent.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct OutdatedRead {
     /// Number of the call that the read should have seen.
     pub(crate) unseen: u64,
-    /// Index of the view that served the read.
+    /// Log index of the state from which the read was answered.
     pub(crate) index: u64,
 }
 
-/// The index window of every call, and the reads that fall below theirs.
+/// The range of log indices that each call may have seen according to real-time order, and the linearizable reads that
+/// were served from an index below their range.
 #[derive(Debug, Default)]
 pub(crate) struct RealTimeBounds {
     windows: DenseMap<IndexWindow>,
-    /// Linearizable reads from an outdated view, by call. The replay determines which property each violates.
+    /// Linearizable reads that were answered from a stale state, by call number. The log replay later determines which
+    /// property each one violates.
     pub(crate) outdated_reads: BTreeMap<u64, OutdatedRead>,
 }
 
-/// A call's position in the linearization order: the entry at `index`, or a read of the state just after it.
+/// A call's position in the linearization order: either the log entry at `index`, or a read of the state just after
+/// that entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct LogPosition {
     pub(crate) index: u64,
     after: bool,
 }
 
-/// Running maxima while the events are scanned for real-time bounds.
+/// The highest log indices seen so far during the scan of a history that computes the calls' index bounds.
 #[derive(Default)]
 struct SweepState {
     /// Highest log position of any call that has returned, and that call's number.
@@ -60,12 +63,14 @@ struct SweepState {
     applied_by: BTreeMap<u64, u64>,
     /// Highest index that each member has served.
     served_by: BTreeMap<u64, u64>,
-    /// Highest index that the cluster had acknowledged when each member first started.
+    /// For each member, the highest log index that the cluster had acknowledged to a client when that member first
+    /// started.
     joined_at: BTreeMap<u64, u64>,
 }
 
 impl RealTimeBounds {
-    /// Computes every call's window, and reports entries that contradict real-time order.
+    /// Computes the range of log indices that each call may have seen, and reports log entries whose order contradicts
+    /// real-time order.
     pub(crate) fn sweep(
         history: &History,
         run: &RunCalls<'_>,
@@ -109,7 +114,7 @@ impl RealTimeBounds {
         bounds
     }
 
-    /// Returns the index window of a call.
+    /// Returns the bounds on the log indices whose state the call numbered `call` may have seen.
     pub(crate) fn window(&self, call: u64) -> IndexWindow {
         self.windows.get(&call).copied().unwrap_or_default()
     }
@@ -176,8 +181,8 @@ impl SweepState {
     }
 }
 
-/// Returns the highest index whose state a response revealed: that of the call's view, its log entry or its last watch
-/// event.
+/// Returns the highest log index whose state the call's response revealed to the client. That is the index from which a
+/// read was served, the index of the call's log entry, or the index of the last event that a watch delivered.
 fn revealed_index(call: &ClientCall<'_>, log: &AgreedLog<'_>) -> u64 {
     let view = call.served.map(|served| served.index);
     let last_event = match call.known_outcome() {

@@ -1,4 +1,5 @@
-//! Checks that every successful call has a log entry or a view, and that no call is retried endlessly.
+//! Checks that every successful call has either a log entry or a record of the state from which it was served, and that
+//! no member retries a call endlessly.
 
 use super::describe;
 use super::log::AgreedLog;
@@ -6,11 +7,12 @@ use super::run::{ClientCall, RunCalls};
 use crate::checker::findings::Findings;
 use crate::record::Op;
 
-/// Maximum number of times that a member may decide one call in a view. Once is enough except for a login, which
-/// retries and gives up after this many rounds. More decisions indicate an endless retry loop.
+/// Maximum number of times that a member may evaluate one call against its current state. Most calls are evaluated
+/// once. A login may be retried, and gives up after this many attempts. A higher count indicates an endless retry loop.
 const DECISIONS_MAX: u64 = 8;
 
-/// Checks that each successful call has a log entry or a view, and that no call exceeds `DECISIONS_MAX`.
+/// Checks that each successful call has either a log entry or a record of the state from which it was served, and that
+/// no call was evaluated more than `DECISIONS_MAX` times.
 pub(crate) fn check(run: &RunCalls<'_>, log: &AgreedLog<'_>, findings: &mut Findings) {
     for call in run.calls.values() {
         if call.decisions > DECISIONS_MAX {

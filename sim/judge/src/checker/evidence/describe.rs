@@ -4,7 +4,7 @@ use super::run::{ClientCall, EventPosition, RunCalls};
 use crate::record::{Op, Outcome};
 use crate::words;
 
-/// The way in which a member mishandled a call. It selects the headline of the violation message.
+/// The way in which a member mishandled a call. It determines the short summary at the start of the violation message.
 #[derive(Clone, Copy)]
 pub(crate) enum ViolationKind {
     Allowed,
@@ -15,7 +15,8 @@ pub(crate) enum ViolationKind {
     WrongResponse,
 }
 
-/// Formats the headline of a violation, without indices or call numbers: `n3 rejected alice's valid token`.
+/// Formats the short summary that starts a violation message, such as `n3 rejected alice's valid token`. It contains no
+/// log indices or call numbers.
 fn headline(run: &RunCalls<'_>, call: &ClientCall<'_>, violation_kind: ViolationKind) -> String {
     let user = match call.op {
         Op::Login { user, .. } => user,
@@ -43,7 +44,7 @@ fn headline(run: &RunCalls<'_>, call: &ClientCall<'_>, violation_kind: Violation
     }
 }
 
-/// Formats the start of a violation message: the headline, a colon and the affected call.
+/// Formats the start of a violation message: a short summary, a colon and a description of the affected call.
 pub(crate) fn headline_with_call(
     run: &RunCalls<'_>,
     affected: &ClientCall<'_>,

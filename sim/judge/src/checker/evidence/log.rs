@@ -1,7 +1,7 @@
-//! Merges the entries that the members reported as applied into one agreed log.
+//! Merges the log entries that the members reported as applied into one raft log, called the agreed log.
 //!
-//! The agreed log ends at the first missing entry and where members disagree (P9), because later states are unknown. An
-//! entry that a member skips or applies twice violates P11.
+//! The agreed log ends at the first missing entry or at the first entry on which members disagree (P9), because the
+//! states after it are unknown. A member that skips an entry or applies it twice violates P11.
 
 use super::describe;
 use super::run::{EventPosition, RunCalls};
@@ -11,8 +11,9 @@ use crate::record::{Applied, Event, History, Installed, Op, What};
 use crate::words;
 use std::collections::BTreeMap;
 
-/// Kinds of entries that the cluster proposes without a v3 call: token refreshes and expiries, lease expiries and
-/// checkpoints, a joined member's attributes, automatic compactions and the cluster version.
+/// Kinds of log entries that do not come from a v3 client call: token refreshes and expiries, lease expiries and
+/// checkpoints, the attributes that a member publishes after joining, automatic compactions and cluster version
+/// updates.
 ///
 /// v2 requests are listed too, because they do not affect the v3 state and are checked separately.
 pub(crate) const INTERNAL_KINDS: [&str; 8] = [
@@ -26,19 +27,20 @@ pub(crate) const INTERNAL_KINDS: [&str; 8] = [
     "v2",
 ];
 
-/// One entry of the agreed log.
+/// One entry of the raft log, as reconstructed from the records of all members.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct AgreedEntry<'h> {
     /// Record of the first member that applied the entry.
     pub(crate) applied: &'h Applied,
     /// Event at which the entry was first applied.
     pub(crate) first_applied: EventPosition,
-    /// The call that proposed the entry, or `None` for raft's entries and the cluster's internal ones.
+    /// Number of the client call that proposed this log entry. `None` for entries that raft or the cluster created
+    /// itself.
     pub(crate) call: Option<u64>,
 }
 
 impl AgreedEntry<'_> {
-    /// Whether the entry was accepted and took effect.
+    /// Whether the request in this log entry was accepted when it was applied, and so took effect.
     pub(crate) fn is_ok(&self) -> bool {
         self.applied.decision == "ok"
     }
@@ -52,14 +54,15 @@ pub(crate) struct AgreedLog<'h> {
     pub(crate) base: u64,
     /// Last index up to which the log has no gaps and all members agree.
     pub(crate) end: u64,
-    /// Index of each call's first entry.
+    /// Index of each call's first log entry, by call number.
     by_call: DenseMap<u64>,
-    /// Indices of all entries of each call that has more than one.
+    /// For each call that has more than one log entry, the indices of all its entries.
     repeated: BTreeMap<u64, Vec<u64>>,
 }
 
 impl<'h> AgreedLog<'h> {
-    /// Merges the members' records, and reports disagreements, gaps and duplicates.
+    /// Builds the log from the entries that the members reported as applied. Reports disagreements, gaps and duplicates
+    /// to `findings`.
     pub(crate) fn merge(
         history: &'h History,
         run: &RunCalls<'h>,
@@ -95,18 +98,18 @@ impl<'h> AgreedLog<'h> {
         log
     }
 
-    /// Returns the entry at `index`, even if it lies beyond the agreed part.
+    /// Returns the log entry at `index`, even if it comes after a gap or a disagreement between members.
     pub(crate) fn entry(&self, index: u64) -> Option<&AgreedEntry<'h>> {
         self.entries.get(&index)
     }
 
-    /// Returns all entries in order, including those beyond the agreed part.
+    /// Returns all log entries in index order, including those after a gap or a disagreement between members.
     pub(crate) fn entries(&self) -> impl Iterator<Item = &AgreedEntry<'h>> {
         self.entries.values()
     }
 
-    /// Returns the entry that decided a call: the accepted one, or else the last rejected one. An entry that made a
-    /// login retry does not count.
+    /// Returns the log entry that determined a call's outcome: the accepted entry, or else the last rejected one. Login
+    /// entries that only caused a retry are ignored.
     pub(crate) fn deciding_entry(&self, call: u64) -> Option<&AgreedEntry<'h>> {
         let first = self.by_call.get(&call)?;
         let indices = match self.repeated.get(&call) {
@@ -164,7 +167,8 @@ impl<'h> AgreedLog<'h> {
         }
     }
 
-    /// Returns the call that proposed an entry. An entry that matches no proposal ends the agreed log.
+    /// Returns the number of the call that proposed a log entry. If the entry matches no recorded proposal, reports
+    /// that and ends the checkable part of the log before it.
     fn match_call(
         &mut self,
         position: EventPosition,
@@ -202,7 +206,8 @@ impl<'h> AgreedLog<'h> {
         proposal.map(|(call, _)| *call)
     }
 
-    /// Sets `base`, and lowers `end` to just before the first gap or decreasing term.
+    /// Determines the part of the log that can be checked. Sets `base` to `first_start`, and lowers `end` to just
+    /// before the first missing index or the first entry whose term decreases.
     fn find_extent(&mut self, first_start: u64, findings: &mut Findings) {
         self.base = first_start;
         let mut contiguous = self.base;
@@ -250,7 +255,7 @@ impl<'h> AgreedLog<'h> {
 #[derive(Debug, Default)]
 struct MemberProgress {
     applied: BTreeMap<u64, u64>,
-    /// Lowest index that a member had on disk when it first started.
+    /// Lowest applied index that any member had on disk at its first start.
     first_start: Option<u64>,
 }
 
@@ -402,8 +407,8 @@ fn is_same(one: &Applied, other: &Applied) -> bool {
         && *lease == other.lease
 }
 
-/// Whether an entry's `kind` matches `op`. The kind is the operation's tag in histories and plans, or etcd's name for a
-/// login.
+/// Whether the `kind` recorded for a log entry matches `op`. The kind is the operation's name in history files, except
+/// that a login has etcd's name `authenticate`.
 fn has_kind(op: &Op, kind: &str) -> bool {
     words::op_name(op) == kind
         || matches!(

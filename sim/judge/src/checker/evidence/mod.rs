@@ -1,8 +1,8 @@
-//! Indexes a history and runs the checks that need no model.
+//! Indexes a history, and runs the checks that do not need the reference model.
 //!
-//! [`run`] assembles events into calls, [`log`] merges the members' records into one agreed log, [`bounds`] checks each
-//! call's log position against real-time order, and [`applied_indices`] tracks each member's applied index. Contradictions
-//! between these, and responses without a log entry or view, are reported here.
+//! [`run`] assembles events into calls, [`log`] merges the members' records into one raft log, [`bounds`] checks each
+//! call's log position against real-time order, and [`applied_indices`] tracks each member's applied index. This module
+//! reports contradictions between them, and responses for which no member recorded a log index.
 
 mod applied_indices;
 mod bounds;
@@ -23,7 +23,8 @@ use crate::checker::findings::Findings;
 use crate::clocks::MemberClocks;
 use crate::record::{History, Op, TokenRules};
 
-/// The calls, agreed log, real-time bounds and clocks of a run. All checks share this read-only data.
+/// A history with the lookup structures that all checks share: its calls, the merged raft log, the log indices that
+/// each call may have seen, and the members' clocks. It is read-only.
 #[derive(Debug)]
 pub(crate) struct RunEvidence<'h> {
     pub(crate) history: &'h History,
@@ -63,7 +64,8 @@ impl<'h> RunEvidence<'h> {
         self.history.header.tokens
     }
 
-    /// Returns the index of the view that served `call`, if the state at that index determines the expected response.
+    /// Returns the log index of the state from which a member answered `call` without a log entry. Returns `None` if
+    /// the call has a log entry, or if that state does not determine the expected response.
     pub(crate) fn view_index(&self, call: &ClientCall<'_>) -> Option<u64> {
         if self.log.deciding_entry(call.number).is_some() || matches!(call.op, Op::Login { .. }) {
             return None;

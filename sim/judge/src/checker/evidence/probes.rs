@@ -1,12 +1,12 @@
-//! Checks the probes of the members' states, taken at checkpoints and at the end. Equal indices must have equal hashes
-//! (P9).
+//! Checks the state hashes that the simulator reads from the members during a run and at its end. Members at the same
+//! applied index must have equal hashes (P9).
 
 use super::log::AgreedLog;
 use crate::checker::findings::Findings;
 use crate::record::{Event, History, What};
 use std::collections::BTreeMap;
 
-/// The state hashes that a probe read from one member.
+/// Hashes of one member's state at one applied index.
 #[derive(Clone, Copy)]
 struct ProbeHashes {
     member: u64,
@@ -15,7 +15,8 @@ struct ProbeHashes {
     digest: u64,
 }
 
-/// Compares the probes with each other and with the log's running digest.
+/// Checks that members at the same applied index reported equal state hashes, and that each member's running hash of
+/// applied entries matches the one recorded for that log index.
 pub(crate) fn check(history: &History, log: &AgreedLog<'_>, findings: &mut Findings) {
     let mut first: BTreeMap<u64, ProbeHashes> = BTreeMap::new();
     for (event, Event { what, .. }) in history.events.iter().enumerate() {

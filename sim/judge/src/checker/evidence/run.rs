@@ -1,5 +1,5 @@
-//! Assembles the events of a history into calls. A malformed history is a bug in the harness and not in the server, so
-//! it is never a violation.
+//! Assembles the events of a history into calls. A malformed history indicates a bug in the test harness and not in the
+//! server, so it is never reported as a violation.
 
 use crate::dense_map::DenseMap;
 use crate::model::{Caller, Refusal};
@@ -17,12 +17,12 @@ pub(crate) struct EventPosition {
     pub(crate) at_us: u64,
 }
 
-/// The published view from which a member served a call.
+/// Identifies the snapshot of a member's state (read view) from which the member answered a call.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ServedView {
     pub(crate) member: u64,
     pub(crate) index: u64,
-    /// Applied index in the member's store at its last start.
+    /// Applied index that the member had on disk when it last started.
     pub(crate) start_index: u64,
 }
 
@@ -34,8 +34,8 @@ pub(crate) struct ClientCall<'h> {
     pub(crate) member: u64,
     /// Call number of the login whose token was presented.
     pub(crate) token: Option<u64>,
-    /// Number of the credential that identifies the caller: the token, or else the certificate of the client's
-    /// connection.
+    /// Identifies the caller's credential: the call number of the login that issued its token or, without a token, the
+    /// number assigned to the client certificate of its connection.
     pub(crate) credential: Option<u64>,
     /// Whether the presented token is a JWT.
     pub(crate) has_jwt: bool,
@@ -44,9 +44,9 @@ pub(crate) struct ClientCall<'h> {
     /// The call's return event and outcome. `None` if the history ends first, which is equivalent to an unknown
     /// outcome.
     pub(crate) returned: Option<(EventPosition, &'h Outcome)>,
-    /// The last view from which the call was served.
+    /// The member and log index of the state snapshot against which the call was last evaluated, if any.
     pub(crate) served: Option<ServedView>,
-    /// Number of times that the call was decided in a view.
+    /// Number of times that a member evaluated the call against a snapshot of its state.
     pub(crate) decisions: u64,
     /// Whether the call was proposed to raft at least once.
     pub(crate) proposed: bool,
@@ -64,10 +64,10 @@ impl ClientCall<'_> {
         matches!(self.returned, Some((_, Outcome::Ok(_))))
     }
 
-    /// Whether the response reveals something about the state that produced it.
+    /// Whether the call's response carries information about the state from which it was answered.
     ///
-    /// An invalid-token error does not. The checker does not trust its reported index, and looks for any state that
-    /// justifies it.
+    /// An invalid-token error does not. For that error, the checker ignores the log index that the member reported, and
+    /// looks for any state in which the error is correct.
     pub(crate) fn reveals_state(&self) -> bool {
         match self.known_outcome() {
             Some((_, Outcome::Ok(_))) => true,
@@ -81,7 +81,8 @@ impl ClientCall<'_> {
         }
     }
 
-    /// Returns the model's caller, for a call that is authorised and served in the same state.
+    /// Returns the call's sender in the form that the reference model takes: anonymous, or the holder of a credential.
+    /// This is correct for a call that is authorised and answered in the same state.
     pub(crate) fn caller(&self) -> Caller {
         self.credential
             .map_or(Caller::Anonymous, |login| Caller::Bearer { login })
@@ -92,8 +93,8 @@ impl ClientCall<'_> {
         self.op.is_local()
     }
 
-    /// Whether the call is the transaction with which a member deletes the key of a client that stopped waiting for a
-    /// lock or an election (`sim/src/run/recorder/lock_steps.rs`).
+    /// Whether the call is a cleanup transaction. A member sends one to delete the queue key of a client that has
+    /// stopped waiting for a lock or an election (see `sim/src/run/recorder/lock_steps.rs`).
     pub(crate) fn is_queue_cleanup(&self) -> bool {
         let Op::Txn {
             compare, success, ..
@@ -144,19 +145,21 @@ impl ClientCall<'_> {
 #[derive(Debug, Default)]
 pub(crate) struct RunCalls<'h> {
     pub(crate) calls: DenseMap<ClientCall<'h>>,
-    /// The call number and the proposal event of each request id.
+    /// For each request id, the number of the call that it belongs to and the event in which it was proposed to raft.
     pub(crate) proposals: BTreeMap<u64, (u64, EventPosition)>,
     /// JWTs, by the number of the call that issued them.
     pub(crate) signed: BTreeMap<u64, &'h Signed>,
-    /// The user (CN) of each client certificate. Certificates have numbers that no call uses.
+    /// User name (CN) of each client certificate, by the number assigned to the certificate. These numbers never
+    /// collide with call numbers.
     pub(crate) certificates: BTreeMap<u64, &'h str>,
-    /// Certificate number of each client that has a certificate.
+    /// Number assigned to each client's TLS certificate, by client name.
     client_certificates: BTreeMap<&'h str, u64>,
     /// Applied index in each member's store at its most recent start.
     start_indexes: BTreeMap<u64, u64>,
 }
 
-/// First certificate number, far above all call numbers.
+/// First number assigned to a client certificate. Tokens are identified by the call number of their login, so this is
+/// far above all call numbers.
 const FIRST_CERTIFICATE_NUMBER: u64 = 1 << 62;
 
 impl<'h> RunCalls<'h> {
@@ -195,7 +198,8 @@ impl<'h> RunCalls<'h> {
             .map_or("", |login| self.credential_user(login))
     }
 
-    /// Returns the user named by a credential: a login's simple token, a JWT or a certificate.
+    /// Returns the user that a credential belongs to. `login` is the number of the call that issued a simple token or
+    /// JWT, or the number assigned to a client certificate.
     pub(crate) fn credential_user(&self, login: u64) -> &'h str {
         if let Some(user) = self.certificates.get(&login) {
             return user;

@@ -1,11 +1,13 @@
-//! Checks installed snapshots and derived data. A snapshot must match the agreed log at its index (P9). Data that a
-//! member derives from its stored state must equal what a restart would derive (P10).
+//! Checks installed snapshots, and the in-memory data that members derive from their stored state. A snapshot must
+//! match the state that other members had at its log index (P9). Derived data must equal what a restart would rebuild
+//! (P10).
 
 use super::log::AgreedLog;
 use crate::checker::findings::Findings;
 use crate::record::{Applied, Event, History, Installed, What};
 
-/// Compares every installed snapshot with the log, and reports the members' own failed comparisons of derived data.
+/// Checks every installed snapshot against the log. Also reports each case in which a member found that its in-memory
+/// data differed from what a restart would rebuild.
 pub(crate) fn check(history: &History, log: &AgreedLog<'_>, findings: &mut Findings) {
     for (event, Event { what, .. }) in history.events.iter().enumerate() {
         match what {
@@ -49,7 +51,8 @@ fn check_installed(
     }
 }
 
-/// Returns the first field in which a snapshot differs from the applied entry at the same index, with both values.
+/// Returns the first field in which an installed snapshot differs from the state that was recorded after the log entry
+/// at the same index, as `(name, value after the entry, value in the snapshot)`.
 fn difference(applied: &Applied, installed: &Installed) -> Option<(&'static str, String, String)> {
     let fields = [
         ("term", applied.term, installed.term),

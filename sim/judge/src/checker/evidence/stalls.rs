@@ -10,8 +10,8 @@ use crate::record::{Event, History, Op, What};
 use crate::words::seconds;
 use std::collections::BTreeSet;
 
-/// Time within which a member must apply entries that other members have applied, after the faults are healed. Every
-/// member must serve again within this time (`sim/src/run/liveness.rs`).
+/// Maximum time that a member may take to apply log entries which other members have applied, once the faults are
+/// healed, in microseconds. Every member must serve requests again within this time (see `sim/src/run/liveness.rs`).
 const CATCH_UP_LIMIT_US: u64 = 7_000_000;
 
 /// Reports each member that is stalled when the history ends.
@@ -75,7 +75,8 @@ fn running_members(events: &[Event]) -> BTreeSet<u64> {
     running
 }
 
-/// Whether a fault event means that `member` is down until its next start (`sim/src/run/cluster/`).
+/// Whether the fault description `what` says that `member` has stopped, in which case it is down until its next start
+/// (see `sim/src/run/cluster/`).
 fn stops_member(what: &str, member: u64) -> bool {
     let name = format!("n{member}");
     if what.strip_prefix("kill ") == Some(&name) {

@@ -1,9 +1,10 @@
 //! Checks locks and elections (P19).
 //!
-//! The lease whose key is the oldest in the queue holds the lock or wins the election, so there is one holder at a
-//! time. A call that acquires a lock or wins an election must have been first in the queue at some time during the
-//! call. Only an elected client that has not resigned may proclaim a value. A client that gives up or is rejected must
-//! not leave its key behind, because that key would block all other waiters.
+//! Each client that waits for a lock or an election writes a key, and these keys form a queue. The client with the
+//! oldest key holds the lock or wins the election, so there is one holder at a time. A call that acquires a lock or
+//! wins an election must have been first in the queue at some time during the call. Only an elected client that has not
+//! resigned may proclaim a value. A client that gives up or is rejected must not leave its key behind, because that key
+//! would block all other waiters.
 
 use super::disturbances::{Disturbances, SLACK_US};
 use super::evidence::{ClientCall, RunEvidence, describe};
@@ -16,22 +17,25 @@ use crate::record::{Op, Outcome, Pair, place_key};
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
-/// Time by which a member may lag its client in noticing that a call was abandoned, in microseconds. It exceeds the
-/// latency of a stable network.
+/// Time that a member may need to notice that a client has given up on a call, in microseconds. It exceeds the latency
+/// of a fault-free network.
 const IN_FLIGHT_US: u64 = 250_000;
 
 /// Checks lock and election calls during the replay.
 #[derive(Default)]
 pub(super) struct QueueChecker {
-    /// Calls that need a matching state, by the first index of their window.
+    /// Lock and election calls whose response must be correct in some state, grouped by the lowest log index that they
+    /// may have seen.
     opening: BTreeMap<u64, Vec<u64>>,
-    /// Calls that need a matching state, by the last index of their window.
+    /// Lock and election calls whose response must be correct in some state, grouped by the highest log index that they
+    /// may have seen.
     closing: BTreeMap<u64, Vec<u64>>,
-    /// Calls whose window is open and that no state has explained yet.
+    /// Calls that may have seen the current replay state, and whose response was not correct in any state so far.
     unexplained: Vec<u64>,
-    /// Calls that failed with "session is expired", by the last index of their window.
+    /// Calls that failed with "session is expired", grouped by the highest log index that they may have seen.
     expired: BTreeMap<u64, Vec<u64>>,
-    /// Abandoned or rejected calls, by the index at which their key must be gone.
+    /// Lock and Campaign calls that were abandoned or rejected, grouped by the log index by which their queue key must
+    /// have been deleted.
     abandoned: BTreeMap<u64, Vec<u64>>,
 }
 
@@ -73,7 +77,8 @@ impl QueueChecker {
         checker
     }
 
-    /// Checks the calls that depend on the state at `indices`. The model holds the state at the last of these indices.
+    /// Checks the lock and election calls that may have seen the state at the log indices `indices`. The model must
+    /// hold the state at the last of these indices.
     pub(super) fn visit_state(
         &mut self,
         pass: &ReplayPass<'_>,
@@ -161,14 +166,14 @@ fn acquire_target(op: &Op) -> Option<(&str, i64)> {
     }
 }
 
-/// Whether the member reported that it does not know if the key was written, for example because a snapshot replaced
-/// the entry.
+/// Whether the outcome is etcd's "request timed out" error. It means that the member itself does not know whether the
+/// call's queue key was written, for example because the member skipped the log entry by installing a snapshot.
 fn is_unknown_to_member(outcome: &Outcome) -> bool {
     matches!(outcome, Outcome::Unknown { message, .. } if message == "etcdserver: request timed out")
 }
 
-/// Whether the call's key was first in the queue when its client stopped waiting. The response may have been in flight
-/// then.
+/// Whether a call with an unknown outcome may have acquired the lock or won the election: its key was first in the
+/// queue when its client stopped waiting. A success response may have been in flight at that time.
 fn may_be_granted(pass: &ReplayPass<'_>, call: &ClientCall<'_>, name: &str, own: &Pair) -> bool {
     let Some((end, Outcome::Unknown { .. })) = call.returned else {
         return false;
@@ -181,7 +186,7 @@ fn may_be_granted(pass: &ReplayPass<'_>, call: &ClientCall<'_>, name: &str, own:
     holder.is_some_and(|holder| holder.key == own.key)
 }
 
-/// Whether a Proclaim call was rejected because its client is not the leader.
+/// Whether a Proclaim call was rejected because its client is not the election's leader.
 fn is_rejected_proclaim(op: &Op, outcome: &Outcome) -> bool {
     matches!(op, Op::Proclaim { .. }) && error_text(outcome) == Some(NOT_LEADER)
 }
@@ -193,7 +198,8 @@ fn error_text(outcome: &Outcome) -> Option<&str> {
     }
 }
 
-/// Whether the call's key is in the queue, and no other call with the same lease can have rewritten it.
+/// Whether the key that this Lock or Campaign call wrote is still in the queue. Returns `false` if another call with
+/// the same name and lease may have written that key again.
 fn has_own_key(pass: &ReplayPass<'_>, call: &ClientCall<'_>) -> bool {
     let Some(((name, lease), (end, _))) = acquire_target(call.op).zip(call.returned) else {
         return false;
@@ -211,14 +217,15 @@ fn has_own_key(pass: &ReplayPass<'_>, call: &ClientCall<'_>) -> bool {
         && !pass.evidence.run.calls.values().any(may_have_written)
 }
 
-/// Whether the waiting user still has permission to read the queue and write its key.
+/// Whether the user of a waiting Lock or Campaign call still has permission to read the queue and to write the call's
+/// key.
 fn may_acquire(pass: &ReplayPass<'_>, call: &ClientCall<'_>) -> bool {
     let (accounts, user) = (pass.model.accounts(), pass.evidence.run.user_of(call));
     let place = acquire_target(call.op).and_then(|_| call.op.place());
     !accounts.is_enabled() || place.is_none_or(|place| accounts.may(user, &place))
 }
 
-/// Whether the call's outcome is consistent with the state `keys`.
+/// Whether the outcome of a lock or election call is correct if the store contains `keys`.
 fn is_explained(keys: &Keyspace, call: &ClientCall<'_>) -> bool {
     let Some((_, outcome)) = call.returned else {
         return true;
@@ -259,10 +266,11 @@ fn is_explained(keys: &Keyspace, call: &ClientCall<'_>) -> bool {
     }
 }
 
-/// Whether an abandoned call left its key in the queue without a valid reason.
+/// Whether a Lock or Campaign call that was abandoned or rejected wrongly left its key in the queue.
 ///
-/// The key may stay if it had just become first, if it existed before the call, if the client has requested it again,
-/// or if the user could not delete it throughout.
+/// The key may stay if it had just reached the front of the queue, if it existed before the call, if the client has
+/// made another call for the same key, or if the user lacked permission to delete it at some time since the call was
+/// sent.
 fn is_key_leaked(pass: &ReplayPass<'_>, call: &ClientCall<'_>) -> bool {
     let Some((name, lease)) = acquire_target(call.op) else {
         return false;

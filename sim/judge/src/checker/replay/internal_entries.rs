@@ -1,5 +1,5 @@
-//! Replays the entries that the cluster proposes without a call: token refreshes and expiries, lease expiries and
-//! automatic compactions.
+//! Replays the log entries that the cluster proposes by itself, without a client call: token refreshes and expiries,
+//! lease expiries and automatic compactions.
 
 use super::step::{ModelDivergence, ReplayResult};
 use crate::checker::evidence::{AgreedEntry, INTERNAL_KINDS};
@@ -9,7 +9,8 @@ use crate::checker::token_lifetimes;
 use crate::model::Refusal;
 use crate::record::Op;
 
-/// Applies an internal entry to the model and checks its decision.
+/// Applies a log entry that the cluster proposed by itself to the model, and checks the result that the members
+/// recorded for it.
 pub(super) fn apply(
     pass: &mut ReplayPass<'_>,
     findings: &mut Findings,
@@ -55,8 +56,8 @@ pub(super) fn apply(
     Ok(())
 }
 
-/// Checks the `reported` decision of an automatic compaction and applies it. The retention check verifies its timing
-/// later.
+/// Applies an automatic compaction to the model, and checks that the result `reported` by the members equals the
+/// model's. The `retention` module checks the compaction's timing later.
 fn compact(
     pass: &mut ReplayPass<'_>,
     findings: &mut Findings,

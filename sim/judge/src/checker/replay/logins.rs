@@ -1,6 +1,7 @@
-//! Checks login entries: the password must have been correct at some time during the call (P5).
+//! Checks the log entries of logins: the password must have been correct at some time during the call (P5).
 //!
-//! The validity of the token is checked at each use (P6), against the epochs that are recorded here.
+//! This module also records which version of the user's password each token was issued for. Every later use of the
+//! token is checked against that (P6).
 
 use super::step::{ModelDivergence, ReplayResult, report_unknown_decision};
 use crate::checker::evidence::describe::ViolationKind;
@@ -13,7 +14,7 @@ use crate::record::Outcome;
 /// The property that a login violated, and a description of the violation.
 type LoginViolation = (&'static str, String);
 
-/// Checks a login's entry and applies it to the model.
+/// Checks the log entry of a login and applies it to the model.
 pub(super) fn apply_login(
     pass: &mut ReplayPass<'_>,
     findings: &mut Findings,
@@ -90,9 +91,9 @@ fn wrong_password(user: &str, password: &str) -> LoginViolation {
     ("P5", problem)
 }
 
-/// Checks a login that issued a JWT. The password must be correct, and the JWT must claim the auth revision of the
-/// login's entry (P6). An older revision would be rejected at once, and a later one would survive changes that should
-/// invalidate it.
+/// Checks a login that issued a JWT. The password must be correct, and the JWT must claim the auth revision that was
+/// current at the login's log entry (P6). A JWT with an older revision would be rejected at once. One with a newer
+/// revision would survive auth changes that should invalidate it.
 fn check_jwt_login(
     pass: &mut ReplayPass<'_>,
     call: &ClientCall<'_>,
@@ -116,7 +117,8 @@ fn check_jwt_login(
     Some(("P6", problem))
 }
 
-/// Checks that a login was retried only because its user's epoch changed.
+/// Checks that a login was retried for a valid reason: during the call, its user was created, deleted or given a new
+/// password, or auth was disabled.
 fn check_retry(
     pass: &ReplayPass<'_>,
     user: &str,

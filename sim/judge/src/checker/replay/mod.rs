@@ -1,7 +1,8 @@
-//! Replays the agreed log through the model. At each index, it compares the members' decision, their reported state and
-//! the client's response with the model's.
+//! Replays the raft log through the reference model. At each index, it compares three things with the model: whether
+//! the members accepted the request, the state that they reported afterwards, and the client's response.
 //!
-//! The replay stops at the first wrong decision, because the model and the cluster diverge there.
+//! The replay stops at the first request that was wrongly accepted or rejected, because the model and the cluster
+//! diverge there.
 
 mod internal_entries;
 mod logins;
@@ -18,7 +19,8 @@ use crate::record::{Op, Reply};
 use std::ops::RangeInclusive;
 use step::{ModelDivergence, ReplayResult, report_unknown_decision};
 
-/// Replays the agreed part of the log. Calls `look` with each state and the indices at which that state holds.
+/// Replays the log through the reference model, as far as all members agree on it. Calls `look` with each resulting
+/// state and the range of log indices that have that state.
 pub(super) fn replay<'e>(
     evidence: &'e RunEvidence<'e>,
     findings: &mut Findings,
@@ -30,14 +32,14 @@ pub(super) fn replay<'e>(
     replay.pass
 }
 
-/// A replay in progress, with the findings that it reports to.
+/// Applies log entries to the reference model one by one, and reports each mismatch to `findings`.
 struct LogReplayer<'f, 'e> {
     pass: ReplayPass<'e>,
     findings: &'f mut Findings,
 }
 
 impl<'e> LogReplayer<'_, 'e> {
-    /// Replays each entry. Returns the first index that was not replayed.
+    /// Replays the log entries in order, calling `look` after each one. Returns the first index that was not replayed.
     fn walk(
         &mut self,
         mut look: impl FnMut(&ReplayPass<'e>, RangeInclusive<u64>, &mut Findings),
@@ -94,7 +96,8 @@ impl<'e> LogReplayer<'_, 'e> {
         state_after::compare(&self.pass, self.findings, entry)
     }
 
-    /// Checks that an internal entry or a login entry names no user (P8).
+    /// Checks that a log entry carries no user name. This must hold for logins and for the cluster's internal entries
+    /// (P8).
     fn check_no_user(&mut self, entry: &AgreedEntry<'_>) -> ReplayResult {
         let user = &entry.applied.user;
         if user.is_empty() {
@@ -109,7 +112,8 @@ impl<'e> LogReplayer<'_, 'e> {
         Err(ModelDivergence)
     }
 
-    /// Applies an entry other than a login to the model, and compares the decision and the client's response.
+    /// Applies the log entry of a call other than a login to the model. Checks that the members accepted or rejected it
+    /// as the model does, and that the client received the expected response.
     fn apply_request(&mut self, entry: &AgreedEntry<'_>, call: &ClientCall<'_>) -> ReplayResult {
         let index = entry.applied.index;
         let caller = self.identify(entry, call)?;
@@ -208,7 +212,8 @@ impl<'e> LogReplayer<'_, 'e> {
         Err(ModelDivergence)
     }
 
-    /// Returns the entry's caller, and checks that the entry names exactly the user of the presented credential (P8).
+    /// Returns the caller on whose behalf a log entry is applied. Checks that the user name in the entry is that of the
+    /// credential which the client presented (P8).
     fn identify(
         &mut self,
         entry: &AgreedEntry<'_>,
@@ -252,11 +257,13 @@ impl<'e> LogReplayer<'_, 'e> {
 }
 
 impl LogReplayer<'_, '_> {
-    /// Whether a member on which auth is disabled may have treated the token's holder as anonymous.
+    /// Whether the member was allowed to ignore the call's token and treat the caller as anonymous, which a member does
+    /// while auth is disabled.
     ///
-    /// A simple token may be ignored if auth was disabled at or after its login entry, at index `issued`. A JWT names
-    /// its user by itself, so it is ignored only if the member cannot accept it: it is forged, expired or claims a
-    /// future auth revision. The member may lag behind the login by any amount.
+    /// A simple token may be ignored if auth was disabled at or after log index `issued`, the index of its login. A JWT
+    /// contains its user's name, so it may be ignored only if the member cannot accept it: it is forged, it has
+    /// expired, or it claims an auth revision that the member has not reached. The member may lag behind the login by
+    /// any amount.
     fn may_ignore_token(&self, call: &ClientCall<'_>, login: u64, issued: u64) -> bool {
         let evidence = self.pass.evidence;
         if call.token.is_none() {
@@ -272,8 +279,8 @@ impl LogReplayer<'_, '_> {
     }
 }
 
-/// Maps a decision to the response that the client must receive. A caller whose token was ignored gets an invalid-token
-/// error, so that it logs in again.
+/// Converts the model's result for a log entry to the response that the client must receive. If the member ignored the
+/// caller's token, "user name is empty" becomes an invalid-token error, so that the client logs in again.
 fn client_response(
     caller: Caller,
     call: &ClientCall<'_>,
@@ -287,7 +294,8 @@ fn client_response(
     }
 }
 
-/// Parses the decision that a member recorded. Returns `None` if the model does not know it.
+/// Parses the result that a member recorded for a log entry: `ok` or an error message. Returns `None` for an error that
+/// the model does not know.
 fn parse_decision(decision: &str) -> Option<Result<(), Refusal>> {
     if decision == "ok" {
         return Some(Ok(()));

@@ -1,4 +1,4 @@
-//! Compares the state that the members reported after an entry with the model's state.
+//! Compares the state that the members reported after applying a log entry with the model's state.
 
 use super::step::{ModelDivergence, ReplayResult};
 use crate::checker::attribution::name_reuse;
@@ -7,7 +7,8 @@ use crate::checker::findings::Findings;
 use crate::checker::pass::ReplayPass;
 use crate::record::Op;
 
-/// Checks the auth revision, auth setting and key-value revision that the members reported after `entry`.
+/// Checks that the members agree with the model after `entry` on the auth revision, the key-value revision and whether
+/// auth is enabled.
 pub(super) fn compare(
     pass: &ReplayPass<'_>,
     findings: &mut Findings,

@@ -1,16 +1,17 @@
-//! Result of replaying one entry.
+//! Result of replaying one log entry.
 
 use crate::checker::evidence::{AgreedEntry, ClientCall, describe};
 use crate::checker::findings::Findings;
 
-/// Result of replaying one entry. An error stops the replay.
+/// Result of replaying one log entry. An error stops the replay.
 pub(super) type ReplayResult = Result<(), ModelDivergence>;
 
 /// Error that stops the replay because the model no longer matches the cluster. The cause has already been reported.
 #[derive(Debug)]
 pub(super) struct ModelDivergence;
 
-/// Reports as undecided a decision that the model does not know, or that this kind of entry cannot have.
+/// Records an `Undecided` finding because the members reported a result for `entry` that the model does not know, or
+/// that this kind of log entry cannot have.
 pub(super) fn report_unknown_decision(
     findings: &mut Findings,
     entry: &AgreedEntry<'_>,

@@ -13,7 +13,7 @@ use crate::record::{Op, Retention, TokenRules};
 /// Longest interval between two compactions with time-based retention, in microseconds.
 const INTERVAL_MAX_US: u64 = 3_600_000_000;
 
-/// Number of times that a member samples the current revision per compaction interval.
+/// Number of times per compaction interval that a member records the current revision, for time-based retention.
 const SAMPLES_PER_INTERVAL: u64 = 10;
 
 /// Interval between two compactions with revision-based retention, in microseconds.
@@ -36,7 +36,7 @@ pub(super) fn check(pass: &ReplayPass<'_>, findings: &mut Findings) {
     }
 }
 
-/// Returns the accepted entries in the replayed part of the log.
+/// Returns the replayed log entries that were accepted and took effect.
 fn accepted_entries<'p, 'e>(pass: &'p ReplayPass<'e>) -> impl Iterator<Item = &'p AgreedEntry<'e>> {
     let entries = pass.evidence.log.entries();
     let known = entries.take_while(|entry| entry.applied.index < pass.stop_index);
@@ -63,13 +63,14 @@ fn too_early(entry: &AgreedEntry<'_>, why: &str) -> PropertyViolation {
 /// The times at which the revisions of a run were written and compacted.
 struct RevisionTimeline<'p, 'e> {
     pass: &'p ReplayPass<'e>,
-    /// Each revision and the entry that wrote it.
+    /// Each key-value revision and the log entry that created it.
     written: Vec<(i64, &'p AgreedEntry<'e>)>,
-    /// The event of each compaction and the oldest revision that it kept.
+    /// For each compaction, the event in which it was first applied and the oldest revision that it kept.
     compacted: Vec<(EventPosition, i64)>,
-    /// The entry of each automatic compaction and the oldest revision that it kept.
+    /// For each automatic compaction, its log entry and the oldest revision that it kept.
     auto_compactions: Vec<(&'p AgreedEntry<'e>, i64)>,
-    /// Time of the first entry that was not replayed, in microseconds. `u64::MAX` after a complete replay.
+    /// Time at which the first log entry that was not replayed was applied, in microseconds. `u64::MAX` if the whole
+    /// log was replayed.
     replayed_until_us: u64,
 }
 
@@ -111,7 +112,8 @@ impl<'p, 'e> RevisionTimeline<'p, 'e> {
         self.pass.evidence.token_rules()
     }
 
-    /// Returns a violation for the first automatic compaction that removed revisions within the retention.
+    /// Returns a violation for the first automatic compaction that removed revisions which the configured retention
+    /// requires keeping.
     fn check_not_early(&self, retention: Retention) -> Option<PropertyViolation> {
         self.auto_compactions.iter().find_map(|(entry, oldest)| match retention {
             Retention::TimeMs(ms) => {

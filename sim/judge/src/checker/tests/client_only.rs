@@ -1,5 +1,5 @@
-//! Tests of histories that contain only the clients' calls, and of the client-only check's comments on complete
-//! histories.
+//! Tests of the client-only check, which ignores the members' records. They cover histories that contain only the
+//! clients' calls, and the remarks that this check adds to the verdict on a complete history.
 
 use super::script::*;
 use super::{assert_passes, assert_undecided, assert_violates};
@@ -207,7 +207,8 @@ fn write_with_unknown_outcome_may_or_may_not_take_effect() {
     }
 }
 
-/// The explanation shows the state after all calls, not only after those in the counterexample.
+/// The state shown in a violation's explanation reflects all calls of the history, not only the calls of the minimised
+/// counterexample.
 #[test]
 fn explanation_shows_the_state_of_the_full_history() {
     let (mut script, _) = HistoryScript::with_auth();
@@ -292,7 +293,7 @@ fn serializable_reads_reveal_the_order_of_concurrent_changes() {
     }
 }
 
-/// The read is the only evidence that the put took effect.
+/// A put has an unknown outcome, and only a later serializable read shows that it took effect.
 #[test]
 fn serializable_read_may_reveal_an_unacknowledged_write() {
     let mut script = HistoryScript::new();

@@ -1,4 +1,5 @@
-//! Tests of authorisation at each log position (P1 to P3) and of the linearizability of log entries.
+//! Tests that each call is authorised by the state at its own log index (P1 to P3), and that the order of log entries
+//! is linearizable.
 
 use super::script::*;
 use super::{assert_passes, assert_undecided, assert_violates};
@@ -394,7 +395,8 @@ fn wrong_response_content_violates_linearizability() {
     }
 }
 
-/// Swaps the requests and decisions of two entries on every member. Indices, revisions and digests stay in place.
+/// Swaps the requests and results of the log entries at indices `one` and `other` on every member. The revisions and
+/// running hashes stay at their original indices.
 pub(super) fn swap_entries(history: &mut crate::record::History, one: u64, other: u64) {
     let entry = |index: u64, history: &crate::record::History| {
         history.events.iter().find_map(|event| match &event.what {

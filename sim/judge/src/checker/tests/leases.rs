@@ -1,4 +1,4 @@
-//! Tests of leases: permissions, attached keys and the expiry entries that the cluster proposes.
+//! Tests of leases: permissions, attached keys and the log entries with which the cluster expires leases.
 
 use super::script::*;
 use super::{assert_passes, assert_undecided, assert_violates};
@@ -29,8 +29,9 @@ fn list_lease_keys() -> Op {
     }
 }
 
-/// Sets up root's lease with the key `/root`, logs alice in and waits until the lease is due to expire. Returns the
-/// script, root's and alice's logins, and the index of the grant.
+/// Builds a history in which root grants a lease and attaches the key `/root`, alice logs in, and time passes until the
+/// lease is due to expire. Returns the history builder, the call numbers of root's and alice's logins, and the log
+/// index of the lease grant.
 fn script_with_due_lease() -> (HistoryScript, u64, u64, u64) {
     let (mut script, root) = HistoryScript::with_auth();
     let grant = Op::LeaseGrant {
@@ -115,8 +116,9 @@ fn attaching_a_key_needs_write_permission_on_the_leases_other_keys() {
     );
 }
 
-/// Returns a history in which the lease is renewed once and `ms` milliseconds pass, and the call number of the grant.
-/// The lease then expires if `ends` is set. A fault is active during the wait if `disturbed` is set.
+/// Builds a history in which a lease is renewed once and then `ms` milliseconds pass. If `disturbed` is set, a fault is
+/// active during that time. If `ends` is set, the lease expires afterwards. Returns the history and the number of the
+/// LeaseGrant call.
 fn history_after_renewal(ms: u64, ends: bool, disturbed: bool) -> (History, u64) {
     let (mut script, root, ..) = script_with_due_lease();
     script.push(What::Role {

@@ -5,8 +5,8 @@ use super::{assert_passes, assert_undecided, assert_violates};
 use crate::model::Refusal;
 use crate::record::{Op, Outcome, Reply, What};
 
-/// Changes alice's password while a login with the old one is in flight, then commits that login with a token. Returns
-/// the script, the login and the password change.
+/// Builds a history in which alice's password is changed while her login with the old password is in flight, and the
+/// login then issues a token. Returns the history builder and the call numbers of the login and of the password change.
 fn login_overlapping_password_change() -> (HistoryScript, u64, u64) {
     let (mut script, root) = HistoryScript::with_auth();
     let login = script.invoke("mallory", 2, None, login("alice", "old"));

@@ -1,5 +1,5 @@
-//! Tests of the checker: scripted histories for each property, generated correct histories, and incorrect mutations of
-//! those.
+//! Tests of the checker. They use hand-written histories for each property, generated correct histories, and generated
+//! histories that were mutated to be incorrect.
 
 mod client_only;
 mod decisions;

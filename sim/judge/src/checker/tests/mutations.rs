@@ -55,7 +55,7 @@ fn pick<T>(random: &mut Rng, mut choices: Vec<T>) -> Option<T> {
     Some(choices.swap_remove(usize::try_from(chosen).unwrap()))
 }
 
-/// Returns the token and the operation of each call.
+/// Returns, by call number, each call's token (as the number of its login call) and its operation.
 fn calls(history: &History) -> BTreeMap<u64, (Option<u64>, Op)> {
     let sent = history.events.iter().filter_map(|event| match &event.what {
         What::Invoke {
@@ -66,7 +66,8 @@ fn calls(history: &History) -> BTreeMap<u64, (Option<u64>, Op)> {
     sent.collect()
 }
 
-/// Returns each log entry once, with its call number, or 0 if it has no call.
+/// Returns one record for each log index, paired with the number of the call that proposed the entry, or 0 if no call
+/// did.
 fn entries(history: &History) -> Vec<(Applied, u64)> {
     let mut requests = BTreeMap::new();
     let mut seen = BTreeSet::new();
@@ -88,7 +89,7 @@ fn entries(history: &History) -> Vec<(Applied, u64)> {
     entries
 }
 
-/// Returns the successful outcomes that `choose` selects.
+/// Returns mutable references to the outcomes of the successful calls for which `choose` returns true.
 fn replies(history: &mut History, choose: fn(&Op, &Reply) -> bool) -> Vec<&mut Outcome> {
     let calls = calls(history);
     let ends = history.events.iter_mut();
@@ -155,7 +156,8 @@ fn deny_serializable_read(random: &mut Rng, history: &mut History) -> bool {
     }
 }
 
-/// Removes the token from an expiry entry, where that expiry is the only justification for a later invalid-token error.
+/// Mutates the history by removing a token from a `token-expire` log entry. It picks a token that a later call is
+/// rejected for, so that this rejection becomes wrong.
 fn drop_expiry(random: &mut Rng, history: &mut History) -> bool {
     let (calls, entries) = (calls(history), entries(history));
     let correct = replay(&entries, &calls);
@@ -205,7 +207,7 @@ fn replay(
     states
 }
 
-/// Returns the login whose token `entry` expired.
+/// Returns the call number of the login whose token was expired by the log entry `entry`.
 fn expired_by(states: &BTreeMap<u64, ReferenceModel>, entry: &Applied) -> Option<u64> {
     let model = &states[&entry.index];
     let ended = |login: &u64| {
@@ -217,8 +219,8 @@ fn expired_by(states: &BTreeMap<u64, ReferenceModel>, entry: &Applied) -> Option
     (0..CALLS_MAX).find(|login| ended(login).is_some())
 }
 
-/// Whether a call is rejected for the token of `login` at or after index `from`, although the token is valid in
-/// `states`.
+/// Whether some call gets an invalid-token error for the token of the login call `login`, at or after log index `from`,
+/// although that token is valid in the model states `states`.
 fn is_refused_while_alive(
     history: &History,
     calls: &BTreeMap<u64, (Option<u64>, Op)>,
@@ -241,7 +243,7 @@ fn is_refused_while_alive(
     })
 }
 
-/// Accepts an entry that was rejected for an invalid token.
+/// Mutates the history so that a log entry which was rejected for an invalid token is recorded as accepted.
 fn accept_invalid_token(random: &mut Rng, history: &mut History) -> bool {
     let entries = entries(history).into_iter();
     let rejected = entries.filter(|(e, _)| e.decision == Refusal::InvalidToken.text());
@@ -264,7 +266,7 @@ fn accept_invalid_token(random: &mut Rng, history: &mut History) -> bool {
     true
 }
 
-/// Swaps the tokens of two accepted calls whose entries name different users.
+/// Mutates the history by swapping the tokens of two accepted calls from different users.
 fn exchange_tokens(random: &mut Rng, history: &mut History) -> bool {
     let calls = calls(history);
     let entries = entries(history).into_iter();
@@ -289,7 +291,8 @@ fn exchange_tokens(random: &mut Rng, history: &mut History) -> bool {
     true
 }
 
-/// Makes an outdated expiry entry take effect, less than one TTL after the token's last refresh.
+/// Mutates the history so that a token expires too early. It picks a `token-expire` log entry that had no effect
+/// because the token had been refreshed less than one TTL earlier, and makes that entry take effect.
 fn expire_early(random: &mut Rng, history: &mut History) -> bool {
     let (calls, entries) = (calls(history), entries(history));
     let mut early = Vec::new();

@@ -1,5 +1,5 @@
-//! Tests of the property to which a wrong decision is attributed: reused names (P15), range boundaries (P14),
-//! administration (P16) and disclosure through transactions (P12).
+//! Tests that the checker names the right property for a wrongly accepted or rejected call: reused names (P15), key
+//! range boundaries (P14), administration (P16) and data disclosed through transactions (P12).
 
 use super::script::*;
 use super::{assert_passes, assert_violates};
@@ -27,8 +27,8 @@ fn write(key: &str) -> Op {
     }
 }
 
-/// Returns a script in which alice holds `grants` in addition to `/app/`, her login, and the calls that made the
-/// grants.
+/// Builds a history in which alice has access to the key ranges `grants` in addition to the prefix `/app/`. Returns the
+/// history builder, the call number of her login, and the numbers of the calls that granted the ranges.
 fn script_with_grants(grants: &[(&str, &str)]) -> (HistoryScript, u64, Vec<u64>) {
     let (mut script, root) = HistoryScript::with_auth();
     let grant_calls = grants.iter().map(|(key, end)| {
@@ -251,8 +251,8 @@ fn denying_users_their_own_role_list_violates_p16() {
     assert_violates(&script.history(), "P16", &[call], &["had permission"]);
 }
 
-/// Returns a history in which the given user, or an anonymous caller for an empty name, makes a call without a log
-/// entry and gets the given response. Also returns the call's number.
+/// Builds a history in which `user_name` sends `op` and receives `response`, without a log entry. An empty `user_name`
+/// means an anonymous caller. Returns the history and the call's number.
 fn history_with_response(
     user_name: &str,
     op: Op,

@@ -1,5 +1,5 @@
-//! Tests of reads. A linearizable read sees every call that returned before it was sent. A serializable read sees a
-//! single index of its member.
+//! Tests of reads. A linearizable read must see every call that returned before it was sent. A serializable read must
+//! see its member's state at a single applied index.
 
 use super::script::*;
 use super::{assert_passes, assert_undecided, assert_violates};

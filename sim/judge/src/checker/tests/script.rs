@@ -1,5 +1,5 @@
-//! Builds test histories. A fake cluster of three members decides each call as the model does, unless the test
-//! overrides the decision.
+//! Builder of hand-written test histories. It fakes a cluster of three members that accepts or rejects each call as the
+//! reference model does, unless the test overrides the result.
 //!
 //! The file is long because it has a helper for each kind of event, log entry and operation.
 
@@ -27,9 +27,10 @@ pub(super) struct HistoryScript {
     pub(super) lagging: BTreeSet<u64>,
     /// JWT settings, if the cluster issues JWTs.
     pub(super) signed: Option<SignedRules>,
-    /// Retention of automatic compaction, if it is enabled.
+    /// Retention setting for automatic compaction, or `None` if automatic compaction is disabled.
     pub(super) retention: Option<Retention>,
-    /// Users named by certificates and by JWTs signed outside the cluster, by credential number.
+    /// User name of each credential that no login issued (a client certificate, or a JWT signed outside the cluster),
+    /// by the number that identifies the credential.
     pub(super) external_users: BTreeMap<u64, String>,
     rules: TokenRules,
     pub(super) now_us: u64,
@@ -130,19 +131,20 @@ impl HistoryScript {
         request_id
     }
 
-    /// Commits a proposal with the model's decision.
+    /// Commits the proposal `request_id`, and accepts or rejects it as the reference model does.
     pub(super) fn commit(&mut self, request_id: u64) -> ScriptResponse {
         let revision = self.model().accounts().revision();
         self.commit_stamped(request_id, revision)
     }
 
-    /// Commits a proposal that is stamped with auth revision `revision`.
+    /// Commits the proposal `request_id` in a log entry whose header carries the auth revision `revision`.
     pub(super) fn commit_stamped(&mut self, request_id: u64, revision: u64) -> ScriptResponse {
         self.commit_from(request_id, revision, true)
     }
 
-    /// Commits a stamped proposal with the model's decision. If `named` is false, the caller is anonymous, as when the
-    /// member ignored the token because auth was disabled.
+    /// Commits the proposal `request_id` with the auth revision `revision` in its header, and accepts or rejects it as
+    /// the reference model does. If `named` is false, the log entry carries no user, as when a member ignores the token
+    /// because auth is disabled.
     pub(super) fn commit_from(
         &mut self,
         request_id: u64,
@@ -157,7 +159,7 @@ impl HistoryScript {
         self.commit_named(request_id, revision, answer, token)
     }
 
-    /// Commits a proposal with the decision that the test supplies.
+    /// Commits the proposal `request_id` with the result `answer`, regardless of what the reference model would return.
     pub(super) fn commit_as(
         &mut self,
         request_id: u64,
@@ -168,7 +170,7 @@ impl HistoryScript {
         self.commit_named(request_id, revision, answer, token)
     }
 
-    /// Commits a proposal with the supplied decision, in an entry that names the user of `token`.
+    /// Commits the proposal `request_id` with the result `answer`, in a log entry that carries the user of `token`.
     pub(super) fn commit_named(
         &mut self,
         request_id: u64,
@@ -202,7 +204,7 @@ impl HistoryScript {
         answer.map(|_| done)
     }
 
-    /// Commits a login entry whose decision is to retry.
+    /// Commits the log entry of a login with the result that the member must retry the login.
     pub(super) fn commit_login_retry(&mut self, request_id: u64) {
         let same = self.model().clone();
         self.append(request_id, "login", "", 0, "again", same);
@@ -213,7 +215,8 @@ impl HistoryScript {
         self.now_us += ms * 1000;
     }
 
-    /// Commits a `token-refresh` entry for the tokens of `logins`. Returns its index.
+    /// Commits a `token-refresh` log entry for the tokens that the login calls `logins` issued. Returns the entry's
+    /// index.
     pub(super) fn refresh(&mut self, logins: &[u64]) -> u64 {
         let notes = logins
             .iter()
@@ -222,8 +225,8 @@ impl HistoryScript {
         self.commit_internal("token-refresh", notes)
     }
 
-    /// Commits a `token-expire` entry, which takes effect if the token was refreshed exactly `refresh_count` times.
-    /// Returns its index.
+    /// Commits a `token-expire` log entry for the token of the login call `login`, and returns the entry's index. The
+    /// entry takes effect only if the token was refreshed exactly `refresh_count` times.
     pub(super) fn expire(&mut self, login: u64, refresh_count: u64) -> u64 {
         let note = self.token_note(login, refresh_count);
         self.commit_internal("token-expire", vec![note])
@@ -247,7 +250,8 @@ impl HistoryScript {
         index
     }
 
-    /// Commits an automatic compaction with the given decision.
+    /// Commits an automatic compaction up to `revision`. `decision` is the result that the members record: `ok` or an
+    /// error message.
     pub(super) fn compact(&mut self, revision: u32, decision: &str) {
         let index = self.index() + 1;
         let mut next = self.model().clone();
@@ -346,7 +350,7 @@ impl HistoryScript {
         }
     }
 
-    /// Makes a member apply all outstanding entries.
+    /// Makes a member apply all committed log entries that it has not applied yet.
     pub(super) fn catch_up(&mut self, member: u64) {
         let from = self.applied.insert(member, self.index()).unwrap_or(0);
         let entries: Vec<Applied> = self.log[usize::try_from(from).unwrap()..].to_vec();
@@ -386,7 +390,8 @@ impl HistoryScript {
         self.applied[&member]
     }
 
-    /// Records that `call` was served from the view at `index`, and returns the model's response.
+    /// Records that `call` was answered from the state at log index `index`, and returns the response that the
+    /// reference model expects there.
     pub(super) fn serve(&mut self, call: u64, index: u64) -> ScriptResponse {
         let (member, token, op) = self.calls[&call].clone();
         self.push(What::Served {
@@ -415,7 +420,8 @@ impl HistoryScript {
         self.push(What::Return { call, outcome });
     }
 
-    /// Sends, commits and answers a call with the model's decision. Returns the call number.
+    /// Records a complete call: sends it, commits it and returns the reference model's response to the client. Returns
+    /// the call number.
     pub(super) fn execute(&mut self, client: &str, member: u64, token: Option<u64>, op: Op) -> u64 {
         let call = self.invoke(client, member, token, op);
         let request = self.propose(call);
@@ -424,7 +430,8 @@ impl HistoryScript {
         call
     }
 
-    /// Sends, commits and accepts a call, regardless of the model's decision. Returns the call number.
+    /// Records a complete call that is committed and succeeds, even if the reference model would reject it. Returns the
+    /// call number.
     pub(super) fn force_allow(
         &mut self,
         client: &str,
@@ -440,7 +447,8 @@ impl HistoryScript {
         call
     }
 
-    /// Sends, commits and rejects a call, regardless of the model's decision. Returns the call number.
+    /// Records a complete call that is committed and rejected with `refusal`, even if the reference model would accept
+    /// it. Returns the call number.
     pub(super) fn force_deny(
         &mut self,
         client: &str,
@@ -456,7 +464,7 @@ impl HistoryScript {
         call
     }
 
-    /// Sends a call and answers it from the view at `index`. Returns the call number.
+    /// Records a read that is answered from the state at log index `index`. Returns the call number.
     pub(super) fn read_at(
         &mut self,
         client: &str,
@@ -471,7 +479,7 @@ impl HistoryScript {
         call
     }
 
-    /// Performs a login that issues a token, regardless of the password. Returns the call number.
+    /// Records a login that issues a token, even if the password is wrong. Returns the call number.
     pub(super) fn log_in(&mut self, client: &str, member: u64, user: &str, password: &str) -> u64 {
         let call = self.invoke(client, member, None, login(user, password));
         let request = self.propose(call);
@@ -480,7 +488,8 @@ impl HistoryScript {
         call
     }
 
-    /// Finishes the history, adding a state probe of each member that is up to date.
+    /// Returns the finished history, after appending the final state hashes of each member that has applied the whole
+    /// log.
     pub(super) fn history(mut self) -> History {
         let index = self.index();
         let digest = self.log.last().unwrap().digest;
@@ -530,7 +539,7 @@ pub(super) fn setup() -> Vec<Op> {
     ]
 }
 
-/// Returns the operation's tag in the history file format.
+/// Returns the name that history files use for this kind of operation, such as `put`.
 pub(super) fn kind(op: &Op) -> &'static str {
     words::op_name(op)
 }

@@ -1,4 +1,5 @@
-//! Tests of serializable reads: the search for a permitted index that matches the response, and the staleness metric.
+//! Tests of serializable reads: the search for a permitted log index whose state matches the response, and the
+//! measurement of how long revoked access remains usable.
 
 use super::script::*;
 use super::{assert_passes, assert_undecided, assert_violates};

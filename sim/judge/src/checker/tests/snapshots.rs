@@ -5,7 +5,8 @@ use super::script::*;
 use super::{assert_passes, assert_undecided, assert_violates};
 use crate::record::{History, Installed, What};
 
-/// Returns a script in which member 3 misses two writes and installs a snapshot, and the second write's call number.
+/// Builds a history in which member 3 misses two writes and then installs a snapshot. Returns the history builder and
+/// the call number of the second write.
 fn script_with_snapshot() -> (HistoryScript, u64) {
     let mut script = HistoryScript::new();
     script.lagging.insert(3);

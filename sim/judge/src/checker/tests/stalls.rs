@@ -4,8 +4,8 @@ use super::script::*;
 use super::{assert_passes, assert_violates};
 use crate::record::{Op, What};
 
-/// Returns a healed cluster in which n3 applies nothing for `ms` milliseconds. The closure runs at the start of that
-/// time.
+/// Builds a history in which all faults are healed and member n3 then applies no log entries for `ms` milliseconds.
+/// `prepare` runs at the start of that period.
 fn script_with_lagging_member(ms: u64, prepare: impl Fn(&mut HistoryScript)) -> HistoryScript {
     let mut script = HistoryScript::new();
     script.push(What::Healed);

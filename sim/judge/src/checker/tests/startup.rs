@@ -6,8 +6,8 @@ use super::{assert_passes, assert_violates};
 use crate::model::Refusal;
 use crate::record::{HealthProbe, Op, Outcome, Reply, What};
 
-/// Makes member 3 acknowledge a put and restart with a store from before that put. Returns the script, root's login and
-/// the older index.
+/// Builds a history in which member 3 acknowledges a put and then restarts with its store as it was before that put.
+/// Returns the history builder, the call number of root's login, and the applied index of that store.
 fn restarted_behind_own_write() -> (HistoryScript, u64, u64) {
     let (mut script, root) = HistoryScript::with_auth();
     let old = script.index();

@@ -25,7 +25,7 @@ fn change(revision: i64, key: &str, value: &str) -> Change {
     }
 }
 
-/// An open watch in a scripted history.
+/// An open watch in a hand-written test history.
 struct ScriptedWatch {
     call: u64,
     revision: i64,
@@ -43,7 +43,8 @@ impl ScriptedWatch {
         ScriptedWatch { call, revision }
     }
 
-    /// Ends the watch. The member cancels it with the error `ended`, or the stream breaks if that is `None`.
+    /// Ends the watch after it has received `changes`. If `ended` is an error, the member cancels the watch with it. If
+    /// it is `None`, the stream breaks.
     fn end(&self, script: &mut HistoryScript, changes: Vec<Change>, ended: Option<Refusal>) {
         let ended = ended.map(|refusal| format!("etcdserver: {}", refusal.text()).into());
         let left = false;
@@ -57,7 +58,7 @@ impl ScriptedWatch {
         );
     }
 
-    /// Ends the watch as a client that closes it after its planned duration.
+    /// Ends the watch normally: the client receives `changes` and then closes the watch after its planned duration.
     fn leave(&self, script: &mut HistoryScript, changes: Vec<Change>) {
         let left = true;
         let watched = Watched {
@@ -78,8 +79,8 @@ impl ScriptedWatch {
     }
 }
 
-/// Makes alice open a permitted watch and then lose her role between two writes. Returns the script, the watch and the
-/// revoking call.
+/// Builds a history in which alice opens a watch and then loses her role between two writes to the watched range.
+/// Returns the history builder, the watch and the number of the revoking call.
 fn watch_with_revocation() -> (HistoryScript, ScriptedWatch, u64) {
     let (mut script, root) = HistoryScript::with_auth();
     let alice = script.log_in("alice", 1, "alice", "old");
@@ -211,8 +212,8 @@ fn watch_must_receive_every_change_once_and_in_order() {
     }
 }
 
-/// Makes alice watch a stable cluster, writes a key, revokes her role and waits `after_ms`. Returns the script, the
-/// watch and the revoking call.
+/// Builds a fault-free history in which alice opens a watch, a key is written, her role is revoked, and `after_ms`
+/// milliseconds pass. Returns the history builder, the watch and the number of the revoking call.
 fn watch_on_stable_cluster(after_ms: u64) -> (HistoryScript, ScriptedWatch, u64) {
     let (mut script, root) = HistoryScript::with_auth();
     script.push(What::Role {

@@ -22,31 +22,31 @@ use crate::words;
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
-/// A watch that a member has created, and the state of its permission.
+/// A watch that a member has created, and whether its user has lost the permission for it.
 struct OpenWatch {
     call: u64,
     watcher: WatcherIdentity,
-    /// Auth generation at which the watch's permission was last checked.
+    /// Number of auth changes that the model had applied when the watch's permission was last checked.
     generation: u64,
     lost: Option<PermissionLoss>,
 }
 
-/// The point at which a watcher lost its permission.
+/// The log index and revision at which a watch lost its read permission, and the error with which it must be cancelled.
 #[derive(Clone, Copy)]
 struct PermissionLoss {
     index: u64,
     /// Highest revision that the watch may still receive.
     revision: i64,
     refusal: Refusal,
-    /// First index at which the member can notice the loss. It is above `index` if the member skips that entry with a
-    /// snapshot.
+    /// First log index at which the member can notice that the permission is lost. It is higher than `index` if the
+    /// member skipped that log entry by installing a snapshot.
     noticed: u64,
 }
 
 /// A range of log entries that a member skipped by installing a snapshot.
 struct SnapshotSkip {
     member: u64,
-    /// Number of the event that records the installation.
+    /// Index of the history event that records the snapshot installation.
     event: usize,
     from: u64,
     to: u64,
@@ -54,7 +54,7 @@ struct SnapshotSkip {
 
 /// Checks the watches of a history during and after the replay.
 pub(super) struct WatchChecker {
-    /// Watch calls by the index of the view in which they were created.
+    /// Call numbers of the watches, grouped by the log index of the state in which each was created.
     opening: BTreeMap<u64, Vec<u64>>,
     open: Vec<OpenWatch>,
     skips: Vec<SnapshotSkip>,
@@ -64,7 +64,7 @@ pub(super) struct WatchChecker {
 }
 
 impl WatchChecker {
-    /// Collects the watches that were created.
+    /// Collects the successfully created watches of the history.
     pub(super) fn of(evidence: &RunEvidence<'_>) -> WatchChecker {
         let mut opening: BTreeMap<u64, Vec<u64>> = BTreeMap::new();
         for call in evidence.run.calls.values() {
@@ -89,8 +89,8 @@ impl WatchChecker {
         }
     }
 
-    /// Rechecks the open watches and adds those that were created at `indices`. The model holds the state at the last
-    /// of these indices.
+    /// Rechecks the permissions of the open watches, and starts tracking the watches that were created at the log
+    /// indices `indices`. The model must hold the state at the last of these indices.
     pub(super) fn visit_state(&mut self, pass: &ReplayPass<'_>, indices: RangeInclusive<u64>) {
         let index = *indices.end();
         let generation = pass.model.accounts().generation();
@@ -283,7 +283,7 @@ impl OpenWatch {
     }
 
     /// Returns a violation if the watch received events after losing its permission, or was cancelled for a wrong
-    /// reason. `too_late` means that a compaction justifies the cancellation.
+    /// reason. `too_late` is true if the watch was correctly cancelled because its next revision had been compacted.
     fn check_end(
         &self,
         pass: &ReplayPass<'_>,
@@ -325,7 +325,7 @@ impl OpenWatch {
     }
 }
 
-/// Describes why a watch had to end, and returns the call that caused it.
+/// Describes how a watch lost its permission. Also returns the number of the call that revoked it, if known.
 fn describe_loss(pass: &ReplayPass<'_>, lost: PermissionLoss) -> (String, Option<u64>) {
     let PermissionLoss { index, refusal, .. } = lost;
     let by = pass.changes.iter().find(|change| change.index == index);
@@ -341,8 +341,8 @@ fn describe_loss(pass: &ReplayPass<'_>, lost: PermissionLoss) -> (String, Option
     )
 }
 
-/// Returns a violation unless the received events are a prefix of the written changes. After an incomplete replay, only
-/// events up to the model's revision are checked.
+/// Returns a violation unless the events that a watch received are a prefix of the events that it should receive. If
+/// the log was not replayed completely, only events up to the model's revision are checked.
 fn check_changes(
     pass: &ReplayPass<'_>,
     call: &ClientCall<'_>,
@@ -400,7 +400,8 @@ fn first_revision(call: &ClientCall<'_>) -> Option<i64> {
     }
 }
 
-/// Returns the events and the ending of a watch, if it was created and its outcome is known.
+/// Returns the events that a watch received and how it ended. Returns `None` if the watch was not created or its
+/// outcome is unknown.
 fn watched<'c>(call: &ClientCall<'c>) -> Option<&'c Watched> {
     match call.returned {
         Some((_, Outcome::Ok(reply))) => reply.watched.as_deref(),

@@ -1,5 +1,6 @@
-//! Checks the options of a watch: filters, previous values and progress notifications. A progress notification must be
-//! neither ahead of the events nor below a revision that the client has seen.
+//! Checks the options of a watch: filters, previous values and progress notifications. A progress notification must not
+//! be sent before all events up to its revision, and its revision must not be lower than one that the client has
+//! already seen.
 
 use crate::checker::evidence::ClientCall;
 use crate::model::Keyspace;
@@ -15,8 +16,9 @@ pub(super) fn is_wanted(op: &Op, change: &Change) -> bool {
     }
 }
 
-/// Describes the first wrong previous value or progress notification of a watch. The watch's events must be a prefix of
-/// `written`.
+/// Checks the previous key-value pairs and the progress notifications that a watch received, and describes the first
+/// wrong one. `written` lists the events that the watch should receive; the events that it did receive must be a prefix
+/// of that list.
 pub(super) fn check(keys: &Keyspace, call: &ClientCall<'_>, written: &[Change]) -> Option<String> {
     let (Op::WatchWith { start_revision, .. }, Some((_, Outcome::Ok(reply)))) =
         (call.op, call.returned)
@@ -39,8 +41,9 @@ pub(super) fn check(keys: &Keyspace, call: &ClientCall<'_>, written: &[Change]) 
     ahead.or_else(|| progress_goes_back(*start_revision, reply))
 }
 
-/// Finds a progress notification below a revision that the client had reached. A client that resumed the watch from
-/// that notification would receive events twice, or events from before its start.
+/// Describes the first progress notification whose revision is lower than one that the client had already reached, if
+/// any. A client that resumed the watch from that notification would receive events twice, or events from before its
+/// start revision.
 fn progress_goes_back(start_revision: i64, reply: &Reply) -> Option<String> {
     let changes = &reply.watched.as_ref()?.changes;
     let mut reached = reply.revision.max(start_revision.saturating_sub(1));

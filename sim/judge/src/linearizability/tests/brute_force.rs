@@ -1,18 +1,18 @@
-//! Brute-force reference checker. It tries every order that respects real time, with every subset of the calls of
-//! unknown outcome. It shares only the model with the real search, and keeps one state per part instead of partitioning
-//! the history.
+//! Brute-force linearizability checker, used as a reference in tests. It tries every order that respects real time,
+//! with every subset of the calls whose outcome is unknown. It shares only the model with the real search, and tracks
+//! the states of all keys together instead of partitioning the history.
 
 use super::super::history::{CallOutcome, History, RecordedCall};
 use super::super::model::Model;
 use std::collections::BTreeMap;
 
-/// Returns whether any order explains every response.
+/// Returns whether the history is linearizable: some order of its calls explains every response.
 pub(super) fn has_order<M: Model>(model: &M, history: &History<M>) -> bool {
     let calls: Vec<&RecordedCall<M>> = history.calls.iter().collect();
     extend(model, &calls, &BTreeMap::new())
 }
 
-/// State of each part that has been accessed.
+/// State of each independent part of the system, such as a key, that a call has accessed so far.
 type PartStates<'h, M> = BTreeMap<&'h str, <M as Model>::State>;
 
 fn extend<'h, M: Model>(

@@ -12,7 +12,7 @@ use imbl::{OrdMap, Vector};
 use std::cmp::Ordering;
 use std::sync::Arc;
 
-/// One version of a key. A version without a pair is a tombstone.
+/// One version of a key. A version without a key-value pair is a tombstone.
 #[derive(Clone, Debug)]
 struct KeyVersion {
     revision: i64,
@@ -27,7 +27,7 @@ pub(crate) struct Keyspace {
     compacted: i64,
     keys: OrdMap<Text, Vector<KeyVersion>>,
     pub(super) leases: LeaseTable,
-    /// XOR of the fingerprints of all versions of all keys.
+    /// XOR of the hashes of all versions of all keys.
     versions_hash: u128,
 }
 
@@ -60,7 +60,8 @@ impl Keyspace {
         self.compacted = revision;
     }
 
-    /// Returns a hash of the revisions, all key versions and the leases. Collisions are negligible.
+    /// Returns a hash of the current and the compacted revision, all key versions and the leases. The chance of a
+    /// collision is negligible.
     pub(crate) fn fingerprint(&self) -> u128 {
         let mut hasher = FingerprintHasher::of("keys");
         hasher.number(self.revision.cast_unsigned());
@@ -71,8 +72,9 @@ impl Keyspace {
     /// Checks the call's preconditions on leases, keys and revisions.
     ///
     /// # Errors
-    /// Returns errors for leases and missing keys first. Then returns [`Refusal::FutureRevision`] for a revision that
-    /// does not exist yet, or [`Refusal::Compacted`] for a compacted one.
+    /// Returns an error for a lease or a missing key first, if there is one. Otherwise returns
+    /// [`Refusal::FutureRevision`] for a revision that does not exist yet, or [`Refusal::Compacted`] for a compacted
+    /// revision.
     pub(crate) fn check(&self, op: &Op) -> Result<(), Refusal> {
         // A standalone put checks its lease first, whereas a put in a transaction checks its key first.
         self.leases.check(op)?;
@@ -193,7 +195,7 @@ impl Keyspace {
         self.keys.get(key)?.last()?.pair.as_deref()
     }
 
-    /// Returns the pairs in a range at `revision`, in key order.
+    /// Returns the key-value pairs in a key range at `revision`, in key order.
     pub(crate) fn pairs(&self, key: &str, range_end: &str, revision: i64) -> Vec<&Pair> {
         let span = Span::new(key, range_end);
         let from = self.keys.range::<_, Text>(Text::from(key)..);
@@ -210,7 +212,7 @@ impl Keyspace {
             .collect()
     }
 
-    /// Returns every change to the range from revision `from` on, in order.
+    /// Returns every put and deletion in a key range from revision `from` onwards, in order.
     pub(crate) fn changes(&self, key: &str, range_end: &str, from: i64) -> Vec<Change> {
         let span = Span::new(key, range_end);
         let keys = self.keys.range::<_, Text>(Text::from(key)..);

@@ -1,12 +1,12 @@
-//! Range reads with filters and sorting, and the lookup of a queue's first key.
+//! Range reads with filters and sorting, and the lookup of the key that holds a lock or leads an election.
 
 use super::Keyspace;
 use crate::record::{GetOptions, Op, Pair, Reply, SortBy};
 use crate::text::Text;
 
 impl Keyspace {
-    /// Returns the response to a range read with options, without a header. Its count covers the whole range, before
-    /// filters and limit.
+    /// Returns the response to a range read with filters or sorting, without a header. The response's `count` is the
+    /// number of keys in the whole range, before the filters and the limit are applied.
     pub(super) fn select(&self, op: &Op) -> Reply {
         let Op::GetWith {
             key,
@@ -54,7 +54,8 @@ impl Keyspace {
         }
     }
 
-    /// Returns the key that holds the lock or leads the election `name`: the one in its queue that was created first.
+    /// Returns the key that holds the lock or leads the election `name`. Of the keys under `<name>/`, this is the one
+    /// that was created first.
     pub(crate) fn holder(&self, name: &str) -> Option<&Pair> {
         self.holder_at(name, i64::MAX)
     }

@@ -1,5 +1,6 @@
-//! Checks that the unobserved writes can be matched to the revisions that no known call created, given the observations
-//! of each key.
+//! Prunes the linearization search with a bipartite matching. Reads of a key can imply writes whose responses were
+//! lost, and some revisions have no known writer. Each such write needs its own revision, and each such revision needs
+//! a write.
 
 use super::{KeyFacts, KeyObservations};
 use crate::model::Keyspace;
@@ -8,7 +9,8 @@ use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 use std::ops::Bound;
 
-/// The revisions after `low`, up to and including `high`, with the unobserved writes to one key among them.
+/// The revisions after `low`, up to and including `high`, with the number of unanswered writes to one key that must lie
+/// among them.
 #[derive(Clone, Copy, Debug)]
 struct RevisionInterval {
     low: i64,
@@ -16,14 +18,14 @@ struct RevisionInterval {
     writes: UnobservedWrites,
 }
 
-/// Number of unobserved writes to a key within an interval of revisions.
+/// Number of writes to a key, within an interval of revisions, that must have been made by calls without a response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum UnobservedWrites {
-    /// Exactly this many puts, as the key's versions show.
+    /// Exactly this many puts, as the key's version numbers show.
     Exactly(i64),
-    /// At least a deletion, possibly with further writes.
+    /// At least one write, because the key must have been deleted. There may be further writes.
     AtLeastOne,
-    /// Any number of writes, because their results were deleted or never observed.
+    /// Any number of writes, because the key was deleted afterwards or was not read again.
     Any,
 }
 
@@ -38,7 +40,7 @@ impl UnobservedWrites {
 }
 
 impl KeyObservations<'_> {
-    /// Returns whether a known call may have deleted the key after revision `first`, up to and including `last`.
+    /// Returns whether an answered call may have deleted the key after revision `first`, up to and including `last`.
     fn is_deleted(&self, first: i64, last: i64) -> bool {
         first < last
             && self
@@ -48,7 +50,7 @@ impl KeyObservations<'_> {
                 .is_some()
     }
 
-    /// Counts the puts of the key by known calls after revision `first`, up to and including `last`.
+    /// Counts the known puts of the key after revision `first`, up to and including `last`.
     fn puts_between(&self, first: i64, last: i64) -> i64 {
         if first >= last {
             return 0;
@@ -58,11 +60,13 @@ impl KeyObservations<'_> {
     }
 }
 
-/// Number of revisions ahead of the current one for which writes are matched.
+/// Number of revisions beyond the current one in which the search matches unanswered writes to revisions without a
+/// known writer.
 const LOOKAHEAD_REVISIONS: i64 = 300;
 
 impl KeyFacts<'_> {
-    /// Returns whether the unobserved writes can be matched one-to-one to the revisions that no known call created.
+    /// Returns whether the unanswered writes that later reads imply can be matched one-to-one to the revisions whose
+    /// writer is unknown.
     pub(in crate::search) fn can_match(&self, keys: &Keyspace) -> bool {
         if self.has_multi_key_writes {
             return true;
@@ -81,8 +85,9 @@ impl KeyFacts<'_> {
             && self.all_revisions_get_writes(from, &intervals)
     }
 
-    /// Splits a key's observations after revision `from` into intervals with their unobserved writes, and appends these
-    /// to `to`. Returns whether the key can reach all of its observed states.
+    /// Splits the revisions after `from` into intervals between the reads of one key, and appends them to `to`. Each
+    /// interval holds the number of unanswered writes that the reads imply. Returns `false` if no sequence of writes
+    /// can explain the reads.
     fn split_into_intervals(
         &self,
         observations: &KeyObservations<'_>,
@@ -149,8 +154,8 @@ impl KeyFacts<'_> {
         true
     }
 
-    /// Returns whether every necessary write can get its own revision. Assigning by earliest deadline first is optimal
-    /// (Jackson's rule).
+    /// Returns whether each write that `intervals` requires can be assigned its own revision, among those whose writer
+    /// is unknown. Serving the interval that ends soonest first is optimal (Jackson's rule).
     fn all_writes_get_revisions(&self, from: i64, intervals: &[RevisionInterval]) -> bool {
         let needed = |interval: &&RevisionInterval| interval.writes.at_least() > 0;
         let mut waiting = intervals.iter().filter(needed).peekable();
@@ -179,7 +184,7 @@ impl KeyFacts<'_> {
         }
     }
 
-    /// Returns the first revision after `revision` that no known call created.
+    /// Returns the first revision after `revision` for which it is unknown which call created it.
     fn next_unattributed(&self, revision: i64) -> i64 {
         let mut next = revision.saturating_add(1);
         let from = self.writes.partition_point(|made| *made < next);
@@ -192,8 +197,8 @@ impl KeyFacts<'_> {
         next
     }
 
-    /// Returns whether every revision that no known call created, up to the last known one, can be assigned to an
-    /// unobserved write.
+    /// Returns whether each revision whose writer is unknown can be assigned to an unanswered write in `intervals`.
+    /// Revisions after the last one with a known writer are ignored.
     fn all_revisions_get_writes(&self, from: i64, intervals: &[RevisionInterval]) -> bool {
         let last = self.writes.last().copied().unwrap_or(from);
         let last = last.min(from.saturating_add(LOOKAHEAD_REVISIONS));

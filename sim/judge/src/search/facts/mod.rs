@@ -1,8 +1,8 @@
 //! Infers from responses what each key must have held at each revision.
 //!
-//! A returned pair includes the revision that wrote it. One read can therefore locate a write whose own response was
-//! lost, and rule out writes to the key at other revisions. All facts come from the responses of required calls. They
-//! let the search detect contradictions early.
+//! A returned key-value pair includes the revision that wrote it. One read can therefore locate a write whose own
+//! response was lost, and rule out writes to the key at other revisions. All facts come from the responses of calls
+//! that must be in the linearization. They let the search detect contradictions early.
 
 mod matching;
 
@@ -12,53 +12,54 @@ use crate::record::{Op, Pair, Reply};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
-/// Position of a call among the key-value revisions, derived from its response.
+/// The key-value revision at which a call executed, and whether the call created the next revision. Both are derived
+/// from its response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct RevisionPosition {
-    /// Revision of the state in which the call was decided.
+    /// Key-value revision of the store just before the call executed.
     pub(super) revision: i64,
     /// Whether the call created the next revision.
     pub(super) writes: bool,
 }
 
-/// Observations of one key.
+/// Everything that the responses reveal about one key: its values, puts and deletions, by revision.
 #[derive(Debug, Default)]
 struct KeyObservations<'h> {
-    /// The pair that a read found at each revision, or `None` if the key was absent.
+    /// The key-value pair that a read found at each revision, or `None` if the key was absent.
     seen: BTreeMap<i64, Option<&'h Pair>>,
-    /// Revisions at which required calls put the key.
+    /// Revisions at which a call is known to have put the key.
     puts: BTreeSet<i64>,
-    /// Revisions at which required calls deleted a range that contains the key.
+    /// Revisions at which an answered call deleted a key range that may contain the key.
     deletes: BTreeSet<i64>,
 }
 
-/// Facts about all keys, derived from the responses of required calls.
+/// Facts about the values and writes of all keys, derived from the clients' responses.
 #[derive(Debug, Default)]
 pub(super) struct KeyFacts<'h> {
     keys: BTreeMap<&'h str, KeyObservations<'h>>,
-    /// Revisions that required calls created, in ascending order.
+    /// Revisions for which the call that created them is known, in ascending order.
     writes: Vec<i64>,
-    /// The required call that created each revision.
+    /// Index of the call that created each revision, where it is known.
     writers: BTreeMap<i64, usize>,
     /// Whether a call of unknown outcome may write several keys at once, so that writes do not map one-to-one to
     /// revisions.
     has_multi_key_writes: bool,
-    /// The observed pairs that each revision wrote.
+    /// Key-value pairs that appeared in responses, by their mod revision and then by key.
     pairs_by_revision: BTreeMap<i64, BTreeMap<&'h str, &'h Pair>>,
 }
 
 /// Priority with which the search tries a write of unknown outcome. Smaller values are tried first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum WritePriority {
-    /// An observation at this revision requires such a write before it.
+    /// A read shows that a write like this one must have happened by this revision.
     NeededBy(i64),
-    /// No observation depends on the write.
+    /// No response depends on whether the write took effect.
     Unobserved,
-    /// Another write would have to undo this one.
+    /// The write conflicts with the next read of the key, so another write would have to undo it.
     Conflicting,
 }
 
-/// A pair that a read returned but that no call can have written.
+/// A key-value pair that a read returned but that no call can have written.
 #[derive(Clone, Debug)]
 pub(super) struct UnwrittenPair {
     pub(super) revision: i64,
@@ -66,8 +67,8 @@ pub(super) struct UnwrittenPair {
 }
 
 impl<'h> KeyFacts<'h> {
-    /// Collects the facts from the responses of the required calls. `at` holds each call's position among the
-    /// revisions.
+    /// Collects the facts about keys from the responses of the calls in `required`. `optional` lists the calls of
+    /// unknown outcome. `at` holds the key-value revision at which each call executed, where it is known.
     pub(super) fn of(
         calls: &[ObservedCall<'h>],
         required: &[usize],
@@ -223,7 +224,8 @@ impl<'h> KeyFacts<'h> {
         }
     }
 
-    /// Records the revisions that calls of unknown outcome have been shown to create.
+    /// Records the revisions that unanswered calls are known to have created. `pinned` maps the index of each such call
+    /// to its revision.
     pub(super) fn record_pinned(
         &mut self,
         calls: &[ObservedCall<'h>],
@@ -254,8 +256,8 @@ impl<'h> KeyFacts<'h> {
         }
     }
 
-    /// Returns whether the keys that `op` wrote are consistent with all later observations. `after` is the state at the
-    /// revision that `op` created.
+    /// Returns whether the keys that `op` wrote are consistent with all later reads of them. `after` is the state at
+    /// the revision that `op` created.
     pub(super) fn is_write_consistent(&self, op: &Op, after: &Keyspace) -> bool {
         let revision = after.revision();
         let made = self.pairs_by_revision.get(&revision).into_iter().flatten();
@@ -282,7 +284,8 @@ impl<'h> KeyFacts<'h> {
         fits
     }
 
-    /// Returns whether a key that was written or deleted at `revision` can reach its next observed state.
+    /// Returns whether a put (`written`) or a deletion (`None`) of a key at `revision` is consistent with the next read
+    /// of that key.
     fn fits(
         &self,
         observations: &KeyObservations<'_>,
@@ -305,8 +308,8 @@ impl<'h> KeyFacts<'h> {
             && missing <= self.count_unattributed(revision, seen.mod_revision)
     }
 
-    /// Returns the number of puts by calls of unknown outcome that must lie between `pair` and the key's next
-    /// observation.
+    /// Returns how many puts by unanswered calls must lie between two versions of a key, `pair` and the later `seen`.
+    /// This is the difference of their version numbers, minus the puts that are already known.
     fn missing_puts(&self, observations: &KeyObservations<'_>, pair: &Pair, seen: &Pair) -> i64 {
         if seen.mod_revision <= pair.mod_revision {
             return 0;
@@ -322,7 +325,7 @@ impl<'h> KeyFacts<'h> {
             .saturating_sub(by_known)
     }
 
-    /// Counts the revisions after `first`, up to and including `last`, that no required call created.
+    /// Counts the revisions after `first`, up to and including `last`, for which it is unknown which call created them.
     fn count_unattributed(&self, first: i64, last: i64) -> i64 {
         let upto = |revision: i64| self.writes.partition_point(|made| *made <= revision);
         let made = upto(last) - upto(first);
@@ -330,7 +333,8 @@ impl<'h> KeyFacts<'h> {
             .saturating_sub(i64::try_from(made).unwrap_or(0))
     }
 
-    /// Returns the priority of a write of unknown outcome in this state. Smaller values are tried first.
+    /// Returns how early the search should try a write whose outcome is unknown, in this state. Smaller values are
+    /// tried first.
     pub(super) fn priority(&self, op: &Op, state: &Keyspace) -> WritePriority {
         let (Op::Put { key, .. } | Op::Delete { key, .. }) = op else {
             return WritePriority::Unobserved;
@@ -358,11 +362,11 @@ impl<'h> KeyFacts<'h> {
         }
     }
 
-    /// Finds the calls of unknown outcome that are the only possible writer of an observed pair, and returns the
-    /// revision that each one created.
+    /// Finds each unanswered call that is the only possible writer of a key-value pair that a read returned. Returns
+    /// the revision that each such call created.
     ///
     /// # Errors
-    /// Returns an observed pair that no call can have written.
+    /// Returns a key-value pair that a read returned but that no call can have written.
     pub(super) fn pin(
         &self,
         calls: &[ObservedCall<'_>],

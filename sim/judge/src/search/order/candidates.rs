@@ -1,18 +1,22 @@
-//! Selects and ranks the calls that may be placed next. The most promising candidate comes last.
+//! Selects and ranks the calls that may come next in the linearization. The most promising candidate is last in each
+//! list.
 
 use super::super::state::{SearchState, StepResult};
 use super::{LOOKAHEAD_EVENTS, OrderResult, OrderSearch};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-/// Percentage of choice points at which a randomised search tries optional calls before required ones.
+/// Percentage of choice points at which a randomised search tries the calls of unknown outcome first, before the calls
+/// that must be linearized.
 const OPTIONAL_FIRST_PERCENT: u64 = 3;
 
-/// Percentage of adjacent optional candidates that a randomised search swaps.
+/// Probability, in percent, that a randomised search swaps two adjacent calls of unknown outcome in its ranked list of
+/// candidates.
 const SWAP_PERCENT: u64 = 20;
 
 impl OrderSearch<'_, '_, '_, '_> {
-    /// Returns the first candidates to try in this state, and whether they include the optional calls.
+    /// Returns the calls to try first as the next one in the linearization, and whether the list includes the calls of
+    /// unknown outcome.
     pub(super) fn candidates(
         &mut self,
         state: &SearchState,
@@ -25,7 +29,8 @@ impl OrderSearch<'_, '_, '_, '_> {
         (found, has_optional)
     }
 
-    /// Returns the required calls that may come next, with the earliest deadline last.
+    /// Returns the calls that can come next, among those that must be in the linearization. The call that has to take
+    /// effect soonest is last.
     fn next_required(&mut self, state: &SearchState) -> Vec<(usize, bool, SearchState)> {
         let mut found = Vec::new();
         let deadline = self.deadline();
@@ -50,8 +55,10 @@ impl OrderSearch<'_, '_, '_, '_> {
         found
     }
 
-    /// Returns the optional calls that may come next, with the most useful last. Calls that make the most urgent
-    /// required call valid rank highest, followed by those that are needed soonest.
+    /// Returns the calls of unknown outcome that can come next in the linearization, with the most useful last.
+    ///
+    /// A call ranks highest if it makes the most urgent answered call valid. The other calls are ranked by how soon
+    /// they are needed.
     pub(super) fn next_optional(&mut self, state: &SearchState) -> Vec<(usize, bool, SearchState)> {
         let mut found = Vec::new();
         let deadline = self.deadline();
@@ -88,8 +95,8 @@ impl OrderSearch<'_, '_, '_, '_> {
             .collect()
     }
 
-    /// Finds an order for each slice from this state. Returns the optional calls that those orders use, each with the
-    /// event by which it is needed.
+    /// Finds a valid order for the remaining calls of each user and role, starting from `state`. Returns the calls of
+    /// unknown outcome that those orders use, each with the index of the history event by which it must take effect.
     fn needed_by_slices(&mut self, state: &SearchState) -> BTreeMap<usize, usize> {
         let mut wanted = BTreeMap::new();
         let until = self.deadline().saturating_add(LOOKAHEAD_EVENTS);
@@ -111,7 +118,8 @@ impl OrderSearch<'_, '_, '_, '_> {
         wanted
     }
 
-    /// Returns true with the given percentage in a randomised search, and always false otherwise.
+    /// Returns true with a probability of `percent` percent in a randomised search. Always returns false in a search
+    /// that is not randomised.
     fn should_deviate(&mut self, percent: u64) -> bool {
         self.rng.as_mut().is_some_and(|luck| luck.chance(percent))
     }

@@ -1,11 +1,15 @@
-//! Depth-first search for an order of the calls, with pruning and memoisation.
+//! Depth-first search for a linearization of the calls, with pruning and memoisation.
+//!
+//! To *place* a call is to append it to the order. A *required* call must be placed, because it was answered or is
+//! known to have taken effect. An *optional* call has an unknown outcome and may be left out. A *slice* is the subset
+//! of the calls that concern one user or role.
 //!
 //! The pruning rules, and why they lose no valid order:
 //! - A required call that is valid in the current state and changes nothing is placed immediately. Moving it here from
 //!   anywhere in a valid order affects no other call.
 //! - The write of the next revision is placed immediately once all readers of the current revision are placed.
 //!   Revisions exclude all other writes and reads, and no other call depends on keys.
-//! - A login is placed immediately if no call that could still precede its return would change its user's epoch.
+//! - A login is placed immediately if no call that could still precede its return would invalidate its token.
 //! - An optional call is tried only where it changes the state, only after an identical earlier one, and never at a
 //!   revision that another call is known to have created.
 //! - A state is skipped if it was reached before with the same required calls and a subset of the optional ones.
@@ -29,32 +33,37 @@ use std::collections::{BTreeMap, BTreeSet};
 pub(super) enum OrderResult {
     /// This order of the calls explains every response.
     Order(Vec<usize>),
-    /// No valid order exists. Holds the longest valid prefix.
+    /// No valid order of the calls exists. Holds the longest valid partial order that the search reached.
     NoOrder(Vec<usize>),
-    /// The budget ran out. Holds the longest valid prefix found so far.
+    /// The search reached its step or state limit. Holds the longest valid partial order found so far.
     OverBudget(Vec<usize>),
 }
 
-/// Maximum number of steps of one lookahead into a slice. A slice that needs more is assumed to have an order.
+/// Maximum number of steps of one lookahead, which is a nested search over the remaining calls of one user or role. If
+/// it needs more steps, those calls are assumed to have a valid order.
 const SLICE_STEPS_MAX: u64 = 20_000;
 
-/// Number of most recently failed slices that are checked again when the search backtracks.
+/// Number of slices (the calls of one user or role) that are searched again when the main search backtracks. The slices
+/// that most recently had no valid order are chosen.
 const RECHECKED_SLICES: usize = 6;
 
-/// Number of events beyond the current deadline that a lookahead covers.
+/// Length of a limited lookahead, in history events. It is counted from the earliest return among the calls that are
+/// not yet in the linearization.
 const LOOKAHEAD_EVENTS: usize = 400;
 
-/// Maximum number of sets of optional calls memoised per state. Comparing more is not worth the time.
+/// Maximum number of memoised visits per state. Each visit stores the set of calls of unknown outcome that were used to
+/// reach the state. Comparing more sets is not worth the time.
 const SETS_MAX: usize = 16;
 
 /// A choice point on the search stack.
 struct SearchFrame {
     state: SearchState,
-    /// Number of calls that had been placed when this point was reached.
+    /// Number of calls in the partial linearization when this choice point was reached.
     length: usize,
-    /// Untried candidates, best last: the call, whether it changes the state, and the resulting state.
+    /// Calls that have not been tried yet as the next one, with the most promising last. Each tuple holds the call's
+    /// index, whether the call changes the state, and the resulting state.
     candidates: Vec<(usize, bool, SearchState)>,
-    /// Whether the optional calls have been added to the candidates.
+    /// Whether the calls of unknown outcome have been added to `candidates`.
     has_optional: bool,
 }
 
@@ -63,37 +72,49 @@ pub(super) struct OrderSearch<'p, 'g, 'c, 'h> {
     problem: &'p OrderProblem<'g, 'c, 'h>,
     placed: Vec<bool>,
     order: Vec<usize>,
-    /// Unplaced required calls. `optional` holds the unplaced optional calls.
+    /// Calls that must still be added to the linearization, because they were answered or are known to have taken
+    /// effect.
     required: IndexList,
     optional: IndexList,
-    /// Deadline and index of each unplaced required call.
+    /// Calls that must still be added to the linearization, as `(deadline, call index)`. The deadline is the index of
+    /// the history event before which the call must take effect.
     ends: BTreeSet<(usize, usize)>,
-    /// For each revision, the number of unplaced required calls that read it without creating the next one.
+    /// For each key-value revision, the number of calls that saw it without writing and that must still be added to the
+    /// linearization.
     readers: BTreeMap<i64, u32>,
-    /// For each revision, the unplaced required call that creates the next one.
+    /// For each key-value revision, the call that creates the next revision, if that call must still be added to the
+    /// linearization.
     writers: BTreeMap<i64, usize>,
-    /// In a slice, the number of unplaced required calls at each position among the revisions.
+    /// Number of calls that must still be added to the linearization, by `(key-value revision, whether the call
+    /// writes)`. Used only in a search over the calls of one user or role, to keep them in revision order.
     ranks: BTreeMap<(i64, bool), u32>,
-    /// For each auth revision, the number of unplaced probes that returned it. A probe is a successful AuthStatus call.
+    /// For each auth revision, the number of successful AuthStatus calls that returned it and are not yet in the
+    /// linearization.
     probes: BTreeMap<u64, u32>,
-    /// Number of unplaced required calls that failed with a future-revision error.
+    /// Number of calls that failed with a future-revision error and are not yet in the linearization.
     future_revision_errors: u32,
-    /// For each unplaced probe, the auth revision that it returned and the number of unplaced auth changes that must
-    /// precede it.
+    /// For each AuthStatus call that is not yet in the linearization: the auth revision that it returned, and the
+    /// number of auth changes that must still be linearized before it.
     pending_auth_changes: BTreeMap<usize, (u64, u64)>,
-    /// In a slice, the number of extra auth changes that fit before each probe, besides those known to precede it.
-    /// `extra_changes_made` counts the extra changes made so far.
+    /// For each AuthStatus call, the number of additional auth changes that can precede it without exceeding the auth
+    /// revision that it returned. Changes that are already known to precede it are not included. Used only in a search
+    /// over the calls of one user or role.
     extra_changes_allowed: BTreeMap<usize, u64>,
     extra_changes_made: u64,
-    /// For each placed call, whether it was an extra auth change that is counted in `extra_changes_made`.
+    /// For each call in the partial linearization, whether it incremented the auth revision without being known in
+    /// advance to do so. `extra_changes_made` counts these calls.
     is_extra_change: Vec<bool>,
-    /// The problems of all slices. A slice is checked again after each step that affects it.
+    /// Inputs of the lookahead searches, one for each slice (the calls of one user or role). A slice is searched again
+    /// after each step that affects it.
     slices: &'p [OrderProblem<'g, 'c, 'h>],
-    /// Indices of the slices, in the order in which they are checked.
+    /// Indices into `slices`, in the order in which they are checked. A slice that had no valid order moves to the
+    /// front.
     slice_order: Vec<usize>,
-    /// For each login, the concurrent calls that may change its user's epoch.
+    /// For each login, the concurrent calls that may invalidate its token: creations, deletions and password changes of
+    /// its user, and AuthDisable.
     epoch_changers: BTreeMap<usize, Vec<usize>>,
-    /// Hash of the set of placed required calls. `placed_optional` is the bit set of the placed optional calls.
+    /// Hash of the set of calls in the partial linearization, except for those that could be left out.
+    /// `placed_optional` holds those as a bit set.
     placed_hash: u128,
     placed_optional: Vec<u64>,
     visited: BTreeMap<u128, Vec<Box<[u64]>>>,
@@ -101,12 +122,13 @@ pub(super) struct OrderSearch<'p, 'g, 'c, 'h> {
     budget: Budget,
     best: Vec<usize>,
     best_required: usize,
-    /// Random source that perturbs the order of candidates, or `None` to use the heuristic order.
+    /// Random source that perturbs the order in which candidate calls are tried, or `None` to use the heuristic order.
     rng: Option<Rng>,
 }
 
 impl<'p, 'g, 'c, 'h> OrderSearch<'p, 'g, 'c, 'h> {
-    /// Creates a search without running it. `parts` are the slices used for lookahead, and may be empty.
+    /// Creates a search without running it. Each element of `parts` holds the calls of one user or role, which the
+    /// search uses to look ahead for dead ends. `parts` may be empty.
     pub(super) fn new(
         problem: &'p OrderProblem<'g, 'c, 'h>,
         parts: &'p [OrderProblem<'g, 'c, 'h>],
@@ -153,8 +175,8 @@ impl<'p, 'g, 'c, 'h> OrderSearch<'p, 'g, 'c, 'h> {
         search
     }
 
-    /// Searches for an order of a slice's unplaced calls, starting from `state` and covering the calls that end by the
-    /// event `until`.
+    /// Runs a nested search from `state` over the calls in `part` (one user or role) that are not yet in the
+    /// linearization. Only calls that return by the history event `until` have to be ordered.
     fn look_ahead(
         &mut self,
         part: &OrderProblem<'g, 'c, 'h>,
@@ -183,10 +205,11 @@ impl<'p, 'g, 'c, 'h> OrderSearch<'p, 'g, 'c, 'h> {
         result
     }
 
-    /// Returns whether every slice still has an order after the call `id` is placed.
+    /// Returns whether the remaining calls of each user and role (each slice) still have a valid order after the call
+    /// `id` was added to the linearization.
     ///
-    /// A slice that the call affects is searched to its end. If the call only uses up an auth revision that other calls
-    /// may need, the slices are searched for a limited distance.
+    /// A slice that the call affects is searched to its end. If the call has an unknown outcome and may increment the
+    /// auth revision, the other slices are searched too, but only for `LOOKAHEAD_EVENTS` events.
     fn slices_remain_solvable(&mut self, id: usize, state: &SearchState) -> bool {
         let op = self.problem.call(id).op;
         let uses_auth_revision = self.optional.was_created_with(id) && may_bump_auth_revision(op);
@@ -272,8 +295,9 @@ impl<'p, 'g, 'c, 'h> OrderSearch<'p, 'g, 'c, 'h> {
         }
     }
 
-    /// Pops frames while one of the recently failed slices has no order from their state, whatever candidates they have
-    /// left.
+    /// Backtracks several levels at once. Pops a stack frame, even one with untried candidates, if the remaining calls
+    /// of some user or role have no valid order from its state. Only the users and roles that failed most recently are
+    /// checked.
     fn jump_back(&mut self, frames: &mut Vec<SearchFrame>) {
         while let Some(frame) = frames.last() {
             self.backtrack_to(frame.length);
@@ -341,7 +365,8 @@ impl<'p, 'g, 'c, 'h> OrderSearch<'p, 'g, 'c, 'h> {
         Ok(())
     }
 
-    /// For a call of unknown outcome, returns the first identical unplaced call. Otherwise returns `id`.
+    /// For a call of unknown outcome, returns the first identical call that is not yet in the linearization. For any
+    /// other call, returns `id`.
     #[cfg(test)]
     fn first_identical(&self, id: usize) -> usize {
         let call = self.problem.call(id);
@@ -376,7 +401,8 @@ impl<'p, 'g, 'c, 'h> OrderSearch<'p, 'g, 'c, 'h> {
         }
     }
 
-    /// Returns the event before which the next call must be placed.
+    /// Returns the index of the history event before which the next call must take effect. This is the earliest
+    /// deadline among the calls that must still be linearized.
     fn deadline(&self) -> usize {
         self.ends.first().map_or(usize::MAX, |(end, _)| *end)
     }
@@ -391,8 +417,8 @@ impl<'p, 'g, 'c, 'h> OrderSearch<'p, 'g, 'c, 'h> {
         }
     }
 
-    /// Places every required call that is valid here and cannot be needed at a later position. Returns the resulting
-    /// state.
+    /// Appends to the linearization every call that is valid now and for which no later position needs to be tried.
+    /// This avoids branching. Returns the resulting state.
     fn place_safe_calls(&mut self, mut state: SearchState) -> SearchState {
         let mut moved = true;
         while moved {
@@ -428,7 +454,8 @@ impl<'p, 'g, 'c, 'h> OrderSearch<'p, 'g, 'c, 'h> {
         state
     }
 
-    /// Returns whether a call that changes nothing here could change the state at another position.
+    /// Returns whether a call that changes nothing in the current state could change the state if it came later in the
+    /// linearization.
     ///
     /// Most calls cannot: the response of a key-value call shows what it changed, and other calls fail if they have
     /// nothing to change.
@@ -442,7 +469,8 @@ impl<'p, 'g, 'c, 'h> OrderSearch<'p, 'g, 'c, 'h> {
         (depends && !is_refused) || self.must_change(id)
     }
 
-    /// Returns whether the call is known to have changed state that the scope tracks.
+    /// Returns whether the call got no response but is known to have changed state that this search tracks. The call is
+    /// then invalid at any position where it changes nothing.
     fn must_change(&self, id: usize) -> bool {
         let knows = match self.problem.scope {
             SearchScope::Whole => true,
@@ -451,8 +479,8 @@ impl<'p, 'g, 'c, 'h> OrderSearch<'p, 'g, 'c, 'h> {
         knows && self.required.was_created_with(id) && self.problem.is_certain(id)
     }
 
-    /// Returns whether the call's predecessors and revision allow it to come next. This is a cheap filter before a full
-    /// step.
+    /// Returns whether the call can come next in the linearization, judging only by the calls that must precede it and
+    /// by its key-value revision. This is a cheap filter before the call is executed on the model.
     fn may_be_next(&self, id: usize, state: &SearchState) -> bool {
         let waits = |other: &usize| self.required.was_created_with(*other) && !self.placed[*other];
         if self.problem.predecessors(id).iter().any(waits) {
@@ -469,8 +497,8 @@ impl<'p, 'g, 'c, 'h> OrderSearch<'p, 'g, 'c, 'h> {
         }
     }
 
-    /// Returns whether the transition keeps all unplaced calls satisfiable, so that none of them still needs the state
-    /// `before`.
+    /// Returns whether the call `id` may change the state from `before` to `after` at this point. It may not if that
+    /// makes a remaining call impossible, for example a read that still has to see `before`.
     fn permits(&self, id: usize, before: &SearchState, after: &SearchState) -> bool {
         if matches!(self.problem.scope, SearchScope::Slice(_)) {
             return self.fits_before_probes(id); // A slice's revisions differ from the cluster's.
@@ -518,7 +546,9 @@ impl<'p, 'g, 'c, 'h> OrderSearch<'p, 'g, 'c, 'h> {
                 })
     }
 
-    /// Returns whether the call, if it is an extra auth change, still fits before every unplaced probe.
+    /// Returns whether the call can be linearized now without raising the auth revision above the value that a
+    /// remaining AuthStatus call returned. Always true if the call cannot increment the revision, or if its increment
+    /// is already accounted for.
     fn fits_before_probes(&self, id: usize) -> bool {
         if !self.would_be_extra_change(id) {
             return true;
@@ -530,7 +560,8 @@ impl<'p, 'g, 'c, 'h> OrderSearch<'p, 'g, 'c, 'h> {
         waiting.all(|(_, room)| self.extra_changes_made < *room)
     }
 
-    /// Returns whether a state-changing call can be placed here without losing any order in which it comes later.
+    /// Returns whether a state-changing call can be appended to the linearization at once, without trying later
+    /// positions. This is so if any valid order in which it comes later stays valid when it is moved here.
     fn is_safe_to_place(&self, id: usize, before: &SearchState, after: &SearchState) -> bool {
         if after.model.kv_revision() != before.model.kv_revision() {
             return self.future_revision_errors == 0;
@@ -539,8 +570,8 @@ impl<'p, 'g, 'c, 'h> OrderSearch<'p, 'g, 'c, 'h> {
         movers.is_some_and(|movers| movers.iter().all(|mover| self.placed[*mover]))
     }
 
-    /// Memoises the state. Returns `false` if it was reached before with the same required calls and a subset of the
-    /// optional ones.
+    /// Memoises the state. Returns `false` if the search can skip it. That is so if the state was reached before with
+    /// the same mandatory calls, and with only a subset of the calls of unknown outcome that are used now.
     fn visit(&mut self, state: &SearchState) -> bool {
         let key = self.placed_hash ^ state.fingerprint(self.problem.scope);
         let sets = self.visited.entry(key).or_default();

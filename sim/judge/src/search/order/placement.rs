@@ -1,4 +1,5 @@
-//! Tracks which calls are placed, and updates the derived counters as the search places calls and backtracks.
+//! Tracks which calls are in the partial linearization, and updates the derived counters as the search adds calls and
+//! backtracks.
 
 use super::super::calls::CallResult;
 use super::super::state::SearchScope;
@@ -8,7 +9,7 @@ use crate::record::{Op, Reply};
 use std::collections::BTreeMap;
 
 impl OrderSearch<'_, '_, '_, '_> {
-    /// Appends a call to the order. `changes` is whether the call changes the state at this position.
+    /// Appends a call to the partial linearization. `changes` is whether the call changes the state at this position.
     pub(super) fn place(&mut self, id: usize, changes: bool) {
         let is_extra = changes && self.would_be_extra_change(id);
         self.placed[id] = true;
@@ -24,7 +25,7 @@ impl OrderSearch<'_, '_, '_, '_> {
         }
     }
 
-    /// Removes all calls after the first `length` from the order.
+    /// Truncates the partial linearization to its first `length` calls.
     pub(super) fn backtrack_to(&mut self, length: usize) {
         while self.order.len() > length {
             let Some(id) = self.order.pop() else { return };
@@ -40,7 +41,8 @@ impl OrderSearch<'_, '_, '_, '_> {
         }
     }
 
-    /// Updates the counters when a required call becomes unplaced (`is_pending` is true) or placed.
+    /// Updates the counters of remaining calls for a call that must be linearized. `is_pending` is false when the call
+    /// is added to the linearization, and true when it is not in it yet or is removed again.
     pub(super) fn set_pending(&mut self, id: usize, is_pending: bool) {
         let mut hasher = FingerprintHasher::of("placed");
         hasher.number(id as u64);
@@ -91,21 +93,24 @@ impl OrderSearch<'_, '_, '_, '_> {
         }
     }
 
-    /// Returns whether the call, if it changes the state, increments the auth revision beyond the changes that are
-    /// already accounted for.
+    /// Returns whether the call may increment the auth revision without being known in advance to do so. Such a call is
+    /// not included in the counts of `pending_auth_changes`.
     pub(super) fn would_be_extra_change(&self, id: usize) -> bool {
         may_bump_auth_revision(self.problem.call(id).op)
             && (self.optional.was_created_with(id) || !self.must_bump_auth_revision(id))
     }
 
-    /// Returns whether the call increments the auth revision at any position where it succeeds.
+    /// Returns whether the call increments the auth revision whenever it succeeds, regardless of its position in the
+    /// linearization.
     pub(super) fn must_bump_auth_revision(&self, id: usize) -> bool {
         let op = self.problem.call(id).op;
         always_bumps_auth_revision(op)
             || (self.problem.is_certain(id) && may_bump_auth_revision(op))
     }
 
-    /// Updates the pending auth changes of a probe when it becomes unplaced (`is_pending` is true) or placed.
+    /// Updates `pending_auth_changes` for an AuthStatus call that returned the auth revision `revision`. If
+    /// `is_pending` is true, records how many auth changes must still be linearized before the call. Otherwise removes
+    /// that record.
     pub(super) fn set_probe_pending(&mut self, probe: usize, revision: u64, is_pending: bool) {
         if !is_pending {
             self.pending_auth_changes.remove(&probe);

@@ -10,7 +10,7 @@ use proptest::prelude::*;
 use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
 use std::cell::Cell;
 
-/// A budget that is more than enough for a dozen calls.
+/// Step and state limits that are more than enough to search a dozen calls.
 pub(super) const AMPLE_BUDGET: Budget = Budget {
     steps: 1_000_000,
     states: 100_000,

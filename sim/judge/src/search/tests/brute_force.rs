@@ -14,8 +14,8 @@ struct BruteForceCall<'h> {
     outcome: Option<&'h Outcome>,
 }
 
-/// State after a prefix of an order. For each issued token, `issued` holds the number of auth changes and of
-/// AuthDisable calls before its login.
+/// Model state after a partial order of the calls. `issued` maps each token's login to two counts at the time of that
+/// login: the number of auth changes, and the number of times that auth was disabled.
 #[derive(Clone)]
 struct BruteForceState {
     model: ReferenceModel,
@@ -122,7 +122,8 @@ fn step(call: &BruteForceCall<'_>, state: &BruteForceState) -> Option<BruteForce
     }
 }
 
-/// Returns whether a rejection is acceptable although the model would not return it in exactly this state.
+/// Returns whether the error `actual` is acceptable although the model would not return it in `state`. A real member
+/// makes some auth checks at different times, and so on different states.
 fn is_excused(call: &BruteForceCall<'_>, actual: Refusal, state: &BruteForceState) -> bool {
     let issued = call.token.and_then(|login| state.issued.get(&login));
     let accounts = state.model.accounts();

@@ -1,4 +1,4 @@
-//! Tests that a reported counterexample has no valid order regardless of other responses, and that it is minimal.
+//! Tests that a reported counterexample has no valid order whatever the other calls returned, and that it is minimal.
 
 use super::super::{SearchOutcome, SolveResult, calls, find_order, solve};
 use super::agreement::AMPLE_BUDGET;
@@ -57,7 +57,8 @@ fn counterexample_is_sufficient_and_minimal() {
     );
 }
 
-/// A role's slice does not track the caller, so the explanation must take its state from an order of all calls.
+/// A search over the calls of one role does not track the caller's permissions. The explanation must therefore take the
+/// state that it shows from an order of all calls.
 #[test]
 fn wrong_role_get_response_is_explained_with_the_role_state() {
     let mut explained = 0;
@@ -101,8 +102,8 @@ fn clear_last_permissions(history: &mut History) -> bool {
     false
 }
 
-/// Proving that no call wrote an observed pair depends on the responses of all calls that tried to write it, even on
-/// responses that reveal nothing about the state.
+/// To prove that no call wrote a value that a read returned, the counterexample needs the response of every call that
+/// tried to write it. This includes rejections that reveal nothing else about the state.
 #[test]
 fn counterexample_for_unwritten_pair_includes_the_rejected_write() {
     let parse_history = |text: &str| -> History {

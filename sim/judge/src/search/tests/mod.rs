@@ -1,4 +1,5 @@
-//! Tests of the search: agreement with brute force, soundness of the pruning, and the explanations of violations.
+//! Tests of the linearization search: agreement with brute force, soundness of the pruning, and the explanations of
+//! violations.
 
 mod agreement;
 mod brute_force;

@@ -1,5 +1,5 @@
 //! Tests that pruning and inference never discard a valid order. The search must be able to follow the order in which
-//! the fake cluster decided the calls.
+//! the fake cluster really executed the calls.
 
 use super::super::Budget;
 use super::super::order::{OrderResult, OrderSearch};
@@ -14,7 +14,7 @@ const BUDGET: Budget = Budget {
     states: 100_000,
 };
 
-/// Asserts that the search does not prune the order in which the generator decided the calls.
+/// Asserts that the search does not prune the order in which the fake cluster really executed the calls.
 fn assert_actual_order_is_not_pruned(seed: u64, params: WorkloadParams) {
     let (history, order) = generate_with_order(seed, params);
     let calls = calls::read(&history).unwrap();
@@ -92,8 +92,9 @@ fn randomised_search_agrees_with_heuristic_search() {
     assert!(ordered >= 100 && impossible >= 20, "{ordered} {impossible}");
 }
 
-/// Each seed needs a different inference to be decided: listed roles, necessary deletions, grants that increment the
-/// auth revision, or the order of revisions within a slice.
+/// The search reaches a verdict on each seed only with a particular inference: from the responses that list roles, from
+/// deletions that must have happened, from grants that increment the auth revision, or from the revision order of one
+/// user's calls.
 #[test]
 fn large_histories_with_a_third_of_responses_lost_are_decided() {
     for seed in [3, 10, 12] {

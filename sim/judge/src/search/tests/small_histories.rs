@@ -6,7 +6,7 @@ use crate::record::{
     Compare, Event, Grant, GrantKind, Header, History, Op, Operand, Outcome, Reply, What,
 };
 
-/// Number of calls after the setup.
+/// Number of calls in a generated history, excluding the initial setup calls.
 const CALLS: u64 = 6;
 const CLIENTS: usize = 3;
 

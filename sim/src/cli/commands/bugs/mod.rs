@@ -1,5 +1,5 @@
-//! The `bugs` command: prints the kill table, which shows how each planted bug was detected. It searches for each bug
-//! with the scenarios written for it, or with generated plans.
+//! The `bugs` command: enables each planted bug in turn and runs plans to detect it, either the scenarios written for
+//! that bug or generated plans. It prints one row per bug that shows how the bug was detected (the "kill table").
 
 mod random_search;
 mod row;
@@ -15,7 +15,8 @@ use gatehouse::planted::Bug;
 use row::format_row;
 use std::io::Write;
 
-/// Searches for the named planted bugs, or for all of them.
+/// Executes the `bugs` command: tries to detect each planted bug named on the command line, or all of them if none is
+/// named.
 ///
 /// # Errors
 /// Returns an error if the arguments are invalid or stdout cannot be written.

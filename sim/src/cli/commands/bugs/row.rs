@@ -1,18 +1,18 @@
-//! Rows of the kill table that the `bugs` command prints.
+//! Rows of the table that the `bugs` command prints. Each row shows whether and how one planted bug was detected.
 
 use crate::cli::checked_args::CheckedArgs;
 use gatehouse::planted::Bug;
 use gatehouse_sim::run::Run;
 use serde::Serialize;
 
-/// Result of the search for one planted bug: a row of the kill table, and its JSON output line.
+/// Result of trying to detect one planted bug. The `bugs` command prints it as a table row or as a JSON line.
 #[derive(Serialize)]
 pub(super) struct BugLine {
     pub(super) bug: &'static str,
-    /// Whether one of the `expected` properties detected the bug.
+    /// Whether the bug caused a violation of one of the properties in `expected`.
     pub(super) found: bool,
     pub(super) property: Option<String>,
-    /// Properties of which at least one must detect the bug.
+    /// Ids of the checker properties, such as `P6`, that are expected to detect the bug. One of them is enough.
     pub(super) expected: &'static [&'static str],
     pub(super) scenario: Option<String>,
     pub(super) seed: Option<u64>,
@@ -20,19 +20,20 @@ pub(super) struct BugLine {
     /// Number of runs executed. `runs_found` counts those that detected the bug.
     pub(super) runs: usize,
     pub(super) runs_found: usize,
-    /// Median number of runs until the bug is detected, over all starting points in the sequence of runs. `None` if the
-    /// median lies beyond the last run.
+    /// Median number of consecutive runs needed to detect the bug, taking each executed run in turn as the starting
+    /// point. `None` if at least half of the starting points are followed by no detection.
     pub(super) median_runs_to_find: Option<usize>,
     pub(super) seconds_to_find: Option<f64>,
     /// Number of calls in the minimised plan, or `None` if the plan was not minimised.
     pub(super) shrunk_ops: Option<u64>,
-    /// Arguments with which `replay` reproduces the bug. Set only for a generated plan.
+    /// Arguments for the `replay` command that reproduce the bug. Set only for a generated plan.
     pub(super) again: Option<String>,
     pub(super) sentence: Option<String>,
 }
 
 impl BugLine {
-    /// Creates the row for `bug` from the run that detected it, if any. The statistics are left empty.
+    /// Creates the result for `bug`. `found` is the run that detected the bug, if any. The run counts and timings are
+    /// left empty.
     pub(super) fn new(bug: Bug, found: Option<Run>) -> BugLine {
         BugLine {
             bug: bug.slug(),

@@ -52,7 +52,8 @@ pub(super) fn search(
     }
 }
 
-/// Returns the scenarios that list `bug` under `shows`, or all scenarios if none does.
+/// Returns the scenarios written for `bug`, which list it in their `shows` field. Returns all scenarios if none lists
+/// it.
 fn scenarios_for(bug: Bug, scenarios: &[Scenario]) -> Vec<&Scenario> {
     let shows = |scenario: &&Scenario| {
         scenario

@@ -7,7 +7,8 @@ use std::path::{Path, PathBuf};
 /// File extensions of histories.
 const EXTENSIONS: [&str; 4] = ["jsonl", "edn", "log", "txt"];
 
-/// File name suffix of fuzz results files, which are stored next to histories but are not histories.
+/// File name suffix of the results files that the `fuzz` command writes. They are stored next to histories but are not
+/// histories.
 const RESULTS_SUFFIX: &str = ".runs.jsonl";
 
 /// Returns the files in `paths`, with each directory replaced by the histories below it, sorted by name.

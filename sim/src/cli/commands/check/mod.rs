@@ -19,12 +19,13 @@ use std::path::{Path, PathBuf};
 /// Number of leading bytes that are read to detect a history's format.
 const FORMAT_PREFIX_BYTES: u64 = 1 << 10;
 
-/// Checks the histories in `paths`, which are files and directories. Jepsen histories are checked against the model
-/// `object`, or against the model inferred from their calls.
+/// Checks the histories in `paths`, which are files and directories. For Jepsen histories, `object` selects the data
+/// model to check against, such as a register. If it is `None`, the model is inferred from the history's calls.
 ///
 /// # Errors
-/// Returns an error if the only history cannot be read, a directory contains no history, or stdout cannot be written.
-/// With several histories, unreadable ones are reported on stderr and the rest are still checked.
+/// Returns an error if a directory contains no history, if stdout cannot be written, or if there is just one history
+/// and it cannot be read. With several histories, unreadable ones are reported on stderr and the rest are still
+/// checked.
 pub(crate) fn execute(
     paths: &[PathBuf],
     object: Option<Object>,

@@ -32,7 +32,8 @@ struct CheckLine<'c> {
     explanation: &'c [String],
 }
 
-/// Returns the field name and an error message if `header` names an unknown planted bug.
+/// Checks that the planted bug named in a history's `header` exists. If it does not, returns the name of the offending
+/// header field and an error message.
 fn unknown_bug(header: &Header) -> Option<(&'static str, String)> {
     let slug = header.bug.as_deref()?;
     Bug::named(slug)

@@ -18,10 +18,12 @@ pub(super) type BucketContents = BTreeMap<Vec<u8>, Vec<u8>>;
 /// Name of Gatehouse's own bucket, which etcd ignores.
 pub(super) const GATEHOUSE_BUCKET: &str = "gatehouse";
 
-/// Key of the backup format version in Gatehouse's own bucket. It lets a later version identify its backups.
+/// Key under which the backup format version is stored in Gatehouse's own bucket. The row lets a later Gatehouse
+/// version recognise the format of a backup.
 pub(super) const FORMAT_ROW: &str = "format";
 
-/// Returns all buckets except that of the key versions, by name.
+/// Builds the buckets of an etcd database from `image`, and returns them by name. The `key` bucket, which holds the key
+/// versions, is not included.
 pub(super) fn buckets(image: Image) -> BTreeMap<&'static str, BucketContents> {
     let mut members = BucketContents::new();
     let mut removed = BucketContents::new();

@@ -21,9 +21,9 @@ pub(in crate::storage::snapshot::backup) struct EtcdFile<F> {
     database: Database<F>,
     /// Whether the file ends with a checksum, which `open` has verified.
     has_checksum: bool,
-    /// Everything except the key versions, read on first use.
+    /// The snapshot's contents except for the key versions. They are read on first use.
     metadata: Option<EtcdMetadata>,
-    /// Cursor after the key versions that have been returned so far.
+    /// Position in the `key` bucket after the key versions that have been returned so far.
     versions: Option<Cursor>,
 }
 
@@ -63,7 +63,7 @@ impl<F: Read + Seek> EtcdFile<F> {
         Ok(self.metadata.insert(metadata))
     }
 
-    /// See [`super::super::BackupFile::remarks`].
+    /// Returns warnings for the operator who restores the backup. See [`super::super::BackupFile::remarks`].
     pub(in crate::storage::snapshot::backup) fn remarks(
         &mut self,
     ) -> Result<Vec<String>, BackupError> {

@@ -1,5 +1,5 @@
-//! Decides which key versions of an etcd snapshot to restore. A scheduled compaction may not have removed all its
-//! versions yet.
+//! Decides which key versions of an etcd snapshot to restore. The snapshot may still hold compacted versions, because
+//! etcd removes them in the background.
 
 use super::super::error::BackupError;
 use super::version::{EtcdVersionKey, KeyBucketRow};
@@ -19,12 +19,13 @@ pub(super) struct KeyHistory {
     pub(super) compacted: i64,
     /// Hash of all key versions, used to detect members that were restored from different files.
     pub(super) digest: u64,
-    /// The last version of each key at or below the compacted revision.
+    /// For each key, the revision of its last version at or below the compacted revision.
     last: BTreeMap<Bytes, KvRevision>,
 }
 
 impl KeyHistory {
-    /// Scans the bucket `versions`, treating the history before the revision `compacted` as compacted.
+    /// Scans the key versions in the bucket `versions`. `compacted` is the revision up to which etcd has compacted the
+    /// history, or has scheduled a compaction.
     ///
     /// # Errors
     /// Returns [`BackupError::Damaged`] if a version is unreadable or missing.
@@ -71,8 +72,8 @@ impl KeyHistory {
         })
     }
 
-    /// Returns whether the version of `key` at `version_key` is restored. All changes of the compacted revision are kept,
-    /// because a watch from that revision needs them.
+    /// Returns whether the version of `key` at the revision in `version_key` should be restored. All changes made in
+    /// the compacted revision itself are kept, because a watch that starts at that revision needs them.
     pub(super) fn keeps(&self, version_key: EtcdVersionKey, key: &Bytes) -> bool {
         let is_last = || self.last.get(key) == Some(&version_key.at);
         version_key.at.main >= self.compacted || (!version_key.tombstone && is_last())

@@ -30,18 +30,18 @@ const NEWEST_ETCD_VERSION: [u32; 2] = [3, 6];
 
 /// The contents of an etcd snapshot, except for the key versions themselves.
 pub(super) struct EtcdMetadata {
-    /// The state, user, role and lease rows, converted to the store's format.
+    /// Rows for the state machine's metadata and for the users, roles and leases, converted to the store's format.
     pub(super) rows: Vec<RawRow>,
     /// The bucket that holds the key versions.
     pub(super) versions: Bucket,
-    /// Decides which key versions are restored.
+    /// The snapshot's revision range, which determines the key versions that are restored.
     pub(super) history: KeyHistory,
     /// Warnings about data that is not restored, one sentence each.
     pub(super) remarks: Vec<String>,
 }
 
 impl EtcdMetadata {
-    /// Reads and converts the small buckets of `database`, and scans its key versions.
+    /// Reads and converts all buckets of `database` except the `key` bucket, and scans the key versions in that one.
     ///
     /// # Errors
     /// Returns [`BackupError::Etcd`] for a snapshot of a newer etcd, and [`BackupError::Damaged`] for invalid contents.
@@ -203,7 +203,8 @@ fn lease_row(id: &Bytes, row: &Bytes, applied_index: u64) -> Result<RawRow, Back
     })
 }
 
-/// Formats the warning for an alarm, which etcd stores as a key with an empty value.
+/// Formats the warning that an alarm in the snapshot is not restored. `row` is the key of the alarm's row, because etcd
+/// encodes the whole alarm in the key.
 fn alarm_warning(row: Bytes) -> String {
     let alarm = etcdserverpb::AlarmMember::decode(row).unwrap_or_default();
     let kind = alarm.alarm().as_str_name();

@@ -52,7 +52,8 @@ impl LoadedBucket {
         }
     }
 
-    /// Returns the number stored under `name` for a counter that starts at 1. A missing row or 0 yields 1.
+    /// Returns the number stored under `name`, for a counter that starts at 1. Returns 1 if the row is missing or holds
+    /// 0.
     pub(super) fn positive_number(&self, name: &str) -> Result<u64, BackupError> {
         let number = self.number(name)?.unwrap_or(1);
         Ok(number.unsigned_abs().max(1))

@@ -20,14 +20,14 @@ use std::io;
 /// Page size in bytes, the same as bbolt uses on most machines.
 const PAGE_BYTES: u64 = 4096;
 
-/// Soft limit in bytes on the rows read at a time. It is small in simulations, so that their little data still makes
-/// several chunks.
+/// Soft limit on the total size in bytes of the rows that are read at a time. It is small in the simulation build, so
+/// that even a small backup is sent in several chunks.
 const ROWS_BYTES_SOFT_MAX: usize = if cfg!(simulated) { 1 << 10 } else { 1 << 20 };
 
 /// A backup in etcd's snapshot format, generated chunk by chunk while it is sent to a client.
 pub struct Backup {
     source: BackupSource,
-    /// The two meta pages, until they have been returned.
+    /// The two bbolt meta pages at the start of the file, or `None` once they have been sent.
     meta_pages: Option<Vec<u8>>,
     writer: BackupWriter,
     /// Running SHA-256 of all bytes returned so far.
@@ -38,13 +38,14 @@ pub struct Backup {
 /// The data from which a backup is generated.
 struct BackupSource {
     snapshot: Snapshot,
-    /// All buckets except that of the key versions, which is streamed from `snapshot`.
+    /// Contents of all buckets except the `key` bucket, whose key versions are streamed from `snapshot`.
     other_buckets: BTreeMap<&'static str, BucketContents>,
 }
 
 impl Backup {
-    /// Prepares a backup of `snapshot`. This makes one pass over all rows, because the meta pages need the root page
-    /// and the total size is announced in advance.
+    /// Prepares a backup of `snapshot`. This scans all rows once to compute the page layout. The layout is needed in
+    /// advance, because bbolt's meta pages at the start of the file point to the root page, and because the client is
+    /// told the total size first.
     ///
     /// # Errors
     /// Returns an error if the store cannot be read. The member then stops.
@@ -75,7 +76,7 @@ impl Backup {
         })
     }
 
-    /// Returns the number of bytes that have not been read yet.
+    /// Returns the number of bytes of the backup that have not been read yet.
     pub fn left(&self) -> u64 {
         self.left
     }
@@ -105,13 +106,14 @@ impl Backup {
     }
 }
 
-/// Generates the pages of a backup, a few per call. It is deterministic, so the counting pass and the real pass produce
-/// the same layout.
+/// Generates the bbolt pages of a backup, a few per call. A backup is generated twice: first only to count its pages,
+/// then to send them. The writer is deterministic, so the page layout is the same both times.
 struct BackupWriter {
     pages: PageWriter,
     versions: TreeBuilder,
     cursor: SnapshotCursor,
-    /// Whether this is the counting pass, which needs only the sizes of the values.
+    /// Whether the pages are only counted and not sent. Only the sizes of the values are needed then, not their
+    /// contents.
     count_only: bool,
 }
 
@@ -127,7 +129,8 @@ impl Default for BackupWriter {
 }
 
 impl BackupWriter {
-    /// Writes the next batch of rows. Once all pages are written, returns the root page of the tree of buckets.
+    /// Writes the next batch of rows to pages. Returns `None` while rows remain, and at the end the number of the
+    /// database's root page, which lists the buckets.
     fn next(&mut self, source: &BackupSource) -> io::Result<Option<u64>> {
         let read = match self.count_only {
             true => source

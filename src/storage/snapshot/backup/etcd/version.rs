@@ -86,7 +86,8 @@ impl EtcdVersionKey {
         })
     }
 
-    /// Decodes the value stored under this key. Returns `None` if it is invalid or inconsistent with the revision.
+    /// Decodes the row's value into a key version. Returns `None` if the value is invalid or inconsistent with the
+    /// revision in `self`.
     fn decode_version(self, row: Bytes) -> Option<KvRecord> {
         let row = mvccpb::KeyValue::decode(row).ok()?;
         if self.tombstone {

@@ -1,6 +1,6 @@
-//! Adds bursts of calls: several users and anonymous callers repeatedly call one member at the same time. State that
-//! the member keeps for one caller must not be used for another, and a caller without permission must be denied every
-//! time.
+//! Adds bursts of calls: several users and anonymous callers repeatedly call one member at the same time. This tests
+//! that the member never applies one caller's state to another caller, and that it denies a caller without permission
+//! every time.
 
 use crate::fuzz::initial_state::{KEYS, ORDINARY_USERS};
 use crate::fuzz::ops::{login_as, plain_put, serializable_get};
@@ -9,13 +9,14 @@ use crate::plan::{Client, Cluster, DelayWindow, MemberSelector, Span};
 use crate::rng::Rng;
 use gatehouse_judge::record::Op;
 
-/// Fraction of the seeds that have a burst.
+/// Fraction of the seeds whose plans have a burst of concurrent calls to one member.
 const SEED_SHARE: f64 = 0.15;
 
 /// Longest pause between a client's calls, in milliseconds. It is a few times the duration of a call.
 const PAUSE_MS_MAX: u64 = 20;
 
-/// For some seeds, adds the clients of a burst. They are appended, so that the other clients keep their numbers.
+/// For some seeds, adds clients that repeatedly call one member at the same time. They go at the end of the list, so
+/// that the other clients keep their numbers.
 pub(in crate::fuzz) fn add_broad(
     clients: &mut Vec<Client>,
     windows: &mut Vec<DelayWindow>,
@@ -39,7 +40,8 @@ pub(in crate::fuzz) fn add_broad(
     set_delay_if_absent(windows, WINDOW, Some(member), Span { low: 1, high: 10 });
 }
 
-/// The delay window between the permission check of a read and the read of its keys.
+/// Name of the point in the server at which a delay is injected: after a read's permission check, and before its keys
+/// are read.
 const WINDOW: &str = "check-to-read";
 
 fn burst_client(number: u64, member: u64, start_ms: u64, op: Op, rng: &mut Rng) -> Client {

@@ -1,6 +1,6 @@
-//! Adds auth changes that race with calls in flight. Many writes by alice, or one admin call by `boss`, are delayed
-//! between token lookup and proposal while `root` revokes the role or deletes the user. Random calls rarely produce
-//! this overlap.
+//! Adds auth changes that race with calls in flight. A member delays calls after it has looked up their token and
+//! before it proposes them. During the delay, `root` either revokes the role of `alice`, who has many writes in flight,
+//! or deletes the admin `boss`, who has one admin call in flight. Random calls rarely produce this overlap.
 
 use crate::fuzz::initial_state::ALICES_ROLE;
 use crate::fuzz::ops::{add_user, grant_role, plain_put, revoke_role};
@@ -9,16 +9,18 @@ use crate::plan::{Client, Cluster, DelayWindow, MemberSelector, Span, Step};
 use crate::rng::Rng;
 use gatehouse_judge::record::Op;
 
-/// Fraction of the seeds that have these clients.
+/// Fraction of the seeds whose plans race an auth change with calls in flight.
 const SEED_SHARE: f64 = 0.05;
 
-/// The delay window that holds the calls on the member that receives them.
+/// Name of the point in the server at which the calls are delayed: after the member has looked up their token, and
+/// before it proposes them.
 const WINDOW: &str = "token-resolved-to-proposed";
 
-/// Label of the step that `root` waits for.
+/// Label of a delayed step. `root` makes its auth change once the step with this label has been sent.
 const SENT_LABEL: &str = "in-flight";
 
-/// For some seeds, adds the clients and the delay window that holds their calls.
+/// For some seeds, adds clients whose calls a member delays before proposing them, and a `root` client that revokes
+/// their access during the delay.
 pub(in crate::fuzz) fn add_broad(
     clients: &mut Vec<Client>,
     windows: &mut Vec<DelayWindow>,
@@ -50,11 +52,11 @@ pub(in crate::fuzz) fn add_broad(
     clients.push(new_client("reviser", MemberSelector::One(other), changes));
 }
 
-/// A client whose calls are delayed: its name, number of copies, and steps.
+/// A client whose calls are delayed: its name, the number of instances to run, and its steps.
 type DelayedClient = (&'static str, Option<u64>, Vec<Step>);
 
-/// Returns many clients that write as alice almost without pause, and one whose labelled write signals that the writes
-/// have begun.
+/// Returns many clients that write as `alice` almost without pause. One more client makes a single write with the label
+/// `SENT_LABEL`, which signals that the writes have begun.
 fn writers(rng: &mut Rng) -> Vec<DelayedClient> {
     let put = plain_put("a", "in-flight");
     let writes = repeated(put.clone(), rng.between(4, 8), 5);
@@ -98,7 +100,7 @@ fn recreate_admin() -> Vec<Step> {
     ]
 }
 
-/// Returns a step that waits until the delayed calls have been sent.
+/// Returns a step that sends `op` shortly after the step with the label `SENT_LABEL` has been sent.
 fn step_after_send(op: Op) -> Step {
     let mut step = after(0, 40, op);
     step.when.wait_for_start = Some(SENT_LABEL.to_owned());

@@ -1,5 +1,5 @@
 //! Workloads for users, roles and permissions. Each submodule adds one race or edge case to some broad plans. Focused
-//! plans get a dense mix of auth calls.
+//! plans get many different auth calls in a short time.
 
 pub(in crate::fuzz) mod bursts;
 pub(in crate::fuzz) mod in_flight;

@@ -1,6 +1,8 @@
-//! Adds a client whose request options need additional permissions. Its user may only write one key, and may read and
-//! write the next key. The client attaches both keys to leases, one of which also holds a key that the user may not
-//! access. The options of a put, delete or transaction (`prev_kv`, the lease) then decide whether the call is allowed.
+//! Adds a client that tests request options that need additional permissions.
+//!
+//! The client's user has write-only access to one key and read-write access to a second key. The client attaches these
+//! keys to two leases, one of which also holds a key that the user may not access. Whether a put, delete or transaction
+//! is allowed then depends on its options: `prev_kv` and the lease.
 
 use crate::fuzz::ops::{
     add_user, grant_permission, grant_role, login_as, plain_txn, serializable_get,
@@ -10,7 +12,7 @@ use crate::plan::{Client, Span, Step};
 use crate::rng::Rng;
 use gatehouse_judge::record::{GrantKind, Op};
 
-/// Fraction of the seeds that have this client.
+/// Fraction of the seeds whose plans have the client that tests the permissions needed by request options.
 const SEED_SHARE: f64 = 0.2;
 
 /// Name of the client and of its user, who has a role that no other user has.
@@ -23,18 +25,20 @@ const READ_WRITE_KEY: &str = "f";
 /// A key that the user may neither read nor write. It is attached to [`SHARED_LEASE`].
 const FORBIDDEN_KEY: &str = "g";
 
-/// ID of a lease that holds only the user's keys. No other client uses this lease or the shared one.
+/// ID of a lease to which only keys that the user may write are attached. No other client uses this lease or
+/// [`SHARED_LEASE`].
 const OWN_LEASE: i64 = 21;
-/// ID of a lease that also holds a key that the user may not access.
+/// ID of a lease to which [`FORBIDDEN_KEY`], a key that the user may not access, is attached.
 const SHARED_LEASE: i64 = 22;
 
-/// TTL of both leases, in seconds. It is longer than any run.
+/// TTL of [`OWN_LEASE`] and [`SHARED_LEASE`], in seconds. It is longer than any run.
 const TTL_S: i64 = 3_600;
 
 /// Pause between the client's calls, in milliseconds.
 const PAUSE: Span = Span { low: 0, high: 300 };
 
-/// For some seeds, adds the client and the set-up steps that it needs.
+/// For some seeds, adds the client that tests the permissions needed by request options, and the set-up steps that
+/// create its user and leases.
 pub(in crate::fuzz) fn add_broad(setup: &mut Vec<Step>, clients: &mut Vec<Client>, rng: &mut Rng) {
     if !rng.chance(SEED_SHARE) {
         return;
@@ -69,7 +73,7 @@ fn setup_ops() -> Vec<Op> {
     ]
 }
 
-/// Generates a call that is allowed or denied depending on a single option.
+/// Generates a call that is allowed or denied depending on a single request option, such as `prev_kv`.
 fn generate_call(number: u64, rng: &mut Rng) -> Op {
     let key = rng.one_of(&[WRITE_ONLY_KEY, READ_WRITE_KEY]);
     let lease = rng.one_of(&[0, OWN_LEASE, OWN_LEASE, SHARED_LEASE]);

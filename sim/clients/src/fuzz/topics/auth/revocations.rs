@@ -1,6 +1,6 @@
-//! Adds races between a call and a revocation. An admin waits until a call by alice has been sent, immediately revokes
-//! her role or changes her password, and then writes a value that she must not see. Random calls rarely produce this
-//! overlap.
+//! Adds races between a call and the revocation of the caller's access. An admin waits until the user `alice` has sent
+//! a call, and immediately revokes her role or changes her password. The admin then writes a value that she must not
+//! see. Random calls rarely produce this overlap.
 
 use crate::fuzz::initial_state::ALICES_ROLE;
 use crate::fuzz::ops::{
@@ -11,15 +11,16 @@ use crate::plan::{Client, DelayWindow, Span, Step};
 use crate::rng::Rng;
 use gatehouse_judge::record::Op;
 
-/// Fraction of the seeds that have these races.
+/// Fraction of the seeds whose plans race a call with the revocation of the caller's access.
 const SEED_SHARE: f64 = 0.2;
 
 /// Keys that alice may read and write from the start.
 const KEYS: [&str; 3] = ["a", "a1", "b"];
 
-/// The delay windows in which a revocation can overtake a call.
+/// Names of the points in the server at which a call can be delayed, so that the revocation of the caller's access
+/// overtakes it.
 const WINDOWS: [&str; 2] = ["password-checked-to-proposed", "check-to-read"];
-/// Choices for the longest delay in these windows, in milliseconds.
+/// Possible upper bounds on the delay that is injected at the points in `WINDOWS`, in milliseconds.
 const DELAY_MS_MAX: [u64; 3] = [30, 150, 400];
 
 /// The call that alice has in flight when her access is revoked.
@@ -30,8 +31,8 @@ enum RacingCall {
     SerializableTxn,
 }
 
-/// For some seeds, adds alice's client and the admin's. They are appended, so that the other clients keep their
-/// numbers.
+/// For some seeds, adds a client for `alice` and an admin client that revokes her access. They go at the end of the
+/// list, so that the other clients keep their numbers.
 pub(in crate::fuzz) fn add_broad(
     clients: &mut Vec<Client>,
     windows: &mut Vec<DelayWindow>,
@@ -65,7 +66,8 @@ pub(in crate::fuzz) fn add_broad(
     }
 }
 
-/// Adds the steps of one race. Alice's role and password are restored at its end.
+/// Adds the steps of one race: a call by `alice` to `racer`, and the admin's revocation of her access to `rival`. The
+/// last steps restore her role and password.
 fn race(
     kind: RacingCall,
     round: u64,

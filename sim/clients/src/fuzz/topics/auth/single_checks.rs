@@ -1,6 +1,9 @@
-//! Adds a client that repeats a call whose outcome depends on exactly one auth check: a comparison in a nested
-//! transaction, a single key at the end of a range, or the protection of `root`. If a call could be denied for several
-//! reasons, a missing check would go unnoticed.
+//! Adds a client that repeats a call whose outcome depends on exactly one auth check. If a call could be denied for
+//! several reasons, a missing check would go unnoticed. The check is one of:
+//!
+//! - the permission for a comparison in a nested transaction;
+//! - the permission for a single key at the end of a granted key range;
+//! - the rule that `root` cannot be deleted or lose its role.
 
 use crate::fuzz::initial_state::ALICES_ROLE;
 use crate::fuzz::ops::{grant_permission, login_as, plain_txn, revoke_role, serializable_get};
@@ -9,13 +12,13 @@ use crate::plan::{Client, Step};
 use crate::rng::Rng;
 use gatehouse_judge::record::{Compare, GrantKind, Op, Operand};
 
-/// Fraction of the seeds that have this client.
+/// Fraction of the seeds whose plans have a client whose calls depend on exactly one auth check.
 const SEED_SHARE: f64 = 0.25;
 
 /// Longest pause between the client's calls, in milliseconds.
 const PAUSE_MS_MAX: u64 = 600;
 
-/// The single auth check on which the client's calls depend.
+/// The one auth check that decides whether the generated client's calls are allowed.
 #[derive(Clone, Copy)]
 enum DecidingCheck {
     /// The permission check of a comparison in a nested transaction.
@@ -26,7 +29,8 @@ enum DecidingCheck {
     Root,
 }
 
-/// For some seeds, adds the client and the set-up steps that it needs.
+/// For some seeds, adds a client whose calls depend on exactly one auth check, and the set-up steps that the client
+/// needs.
 pub(in crate::fuzz) fn add_broad(setup: &mut Vec<Step>, clients: &mut Vec<Client>, rng: &mut Rng) {
     if !rng.chance(SEED_SHARE) {
         return;

@@ -1,4 +1,5 @@
-//! Workloads for etcd's v2 API. Only the `v2` profile has them, and it has no focused plans.
+//! Workloads for etcd's v2 API. Only the `v2` fuzzing profile uses them. That profile generates no focused
+//! (single-workload) plans.
 
 pub(in crate::fuzz) mod races;
 pub(in crate::fuzz) mod workload;

@@ -1,5 +1,5 @@
-//! Adds races over the v2 API: a user loses a permission, then uses it on a member or at a time at which the change may
-//! not be visible yet. Random calls rarely produce this overlap.
+//! Adds races over the v2 API. A user loses a permission, and tries to use it while the member that serves the request
+//! may not have seen the change yet. Random calls rarely produce this overlap.
 
 use super::workload::{
     ENABLE_AUTH_LABEL, GUEST_DELETED_LABEL, anonymous_step, password_id, put, set_password, step_as,
@@ -13,15 +13,16 @@ use crate::rng::Rng;
 use gatehouse_judge::record::V2Ask;
 use gatehouse_judge::text::Text;
 
-/// The key that all of these races use.
+/// The key that the v2 requests in every race read, write or watch.
 const KEY: &str = "/a";
 
 /// The kind of race between a v2 request and a change of permissions.
 #[derive(Clone, Copy)]
 enum V2Race {
-    /// The user sends the request to a partitioned member after the permission was revoked.
+    /// The user's permission is revoked, and the user then sends a request to a member that is cut off from its peers.
     LaggingMember,
-    /// While the user's password is being compared, the user loses a role, and that role then gains the permission.
+    /// While a member verifies the user's password, the user loses a role, and that role then gains the permission. At
+    /// no time does the user have the permission.
     TornPermissionRead,
     /// One permission is revoked from a role while another is concurrently granted to it.
     LostRevocation,
@@ -29,7 +30,8 @@ enum V2Race {
     OpenWatch,
 }
 
-/// The parts of a v2 plan to which a race is added.
+/// Adds a race between a v2 request and a permission change to a plan. Holds the parts of the plan that the race
+/// extends.
 pub(in crate::fuzz) struct V2RaceBuilder<'p> {
     pub(in crate::fuzz) setup: &'p mut Vec<Step>,
     pub(in crate::fuzz) clients: &'p mut Vec<Client>,
@@ -217,7 +219,8 @@ impl V2RaceBuilder<'_> {
         });
     }
 
-    /// Adds a delay in the delay window `name` on member 1, and removes it from the other members.
+    /// Injects a delay on member 1 at the point in the server called `name`. Removes any delay at that point from the
+    /// other members.
     fn add_delay_window(&mut self, name: &str) {
         set_delay(
             self.windows,

@@ -15,14 +15,14 @@ const USERS: [&str; 2] = ["alice", "bob"];
 
 /// Label of the step that enables auth, in plans that start with auth disabled.
 pub(super) const ENABLE_AUTH_LABEL: &str = "switching";
-/// Label of the step after auth is enabled, which deletes the `guest` role.
+/// Label of the step that deletes the `guest` role. That step follows the one that enables auth.
 pub(super) const GUEST_DELETED_LABEL: &str = "guarded";
 
 /// Choices for the longest pause between two steps, in milliseconds.
 const PAUSES_MS: [u64; 3] = [20, 150, 800];
 
-/// Generates the set-up and the clients, and returns them with whether auth is enabled from the start. The counter
-/// makes each written value unique.
+/// Generates the v2 workload. Returns the set-up steps, the clients, and whether auth is enabled from the start.
+/// `value_counter` makes each written value unique.
 pub(in crate::fuzz) fn workload(
     value_counter: &mut u64,
     rng: &mut Rng,

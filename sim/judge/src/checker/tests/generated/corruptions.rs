@@ -1,5 +1,5 @@
-//! Tests with corrupted generated histories. The checker must reject a targeted change, and must not panic on random
-//! ones.
+//! Tests that corrupt generated histories. The checker must reject a history after a deliberate corruption, and must
+//! not panic after random corruptions.
 
 use super::{RUNS, generate};
 use crate::checker::tests::decisions::swap_entries;
@@ -18,7 +18,7 @@ pub(in crate::checker::tests) fn assert_rejected(history: &History, mutation: &s
     assert_ne!(verdict.kind, VerdictKind::Ok, "{mutation}, seed {seed}");
 }
 
-/// Returns the indices of the entries that have a request id and that `choose` selects.
+/// Returns the indices of the log entries that have a request id and for which `choose` returns true.
 fn entries(history: &History, choose: fn(&Applied) -> bool) -> Vec<u64> {
     let mut indices = BTreeSet::new();
     for event in &history.events {

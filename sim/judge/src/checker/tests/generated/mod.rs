@@ -13,7 +13,7 @@ use crate::verdict::VerdictKind;
 /// Number of histories to generate.
 const RUNS: u64 = 150;
 
-/// Token limits with a short TTL and a small table, so that tokens expire and are evicted.
+/// Token settings with a short TTL and a low limit on the number of tokens, so that tokens expire and are evicted.
 pub(super) const RULES: TokenRules = TokenRules {
     ttl_ms: 100,
     per_user_max: 5,

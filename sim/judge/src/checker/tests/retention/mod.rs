@@ -6,7 +6,7 @@ use crate::record::{Op, Retention, What};
 
 const COMPACTED: &str = "mvcc: required revision has been compacted";
 
-/// Returns a cluster with a leader and the given retention.
+/// Returns a history builder for a cluster that has a leader and the given retention for automatic compaction.
 fn script(retention: Option<Retention>) -> HistoryScript {
     let mut script = HistoryScript::new();
     script.retention = retention;

@@ -6,10 +6,11 @@ use super::{assert_passes, assert_violates};
 use crate::model::Refusal;
 use crate::record::{Op, Reply, What};
 
-/// Credential number of alice's certificate in the script.
+/// Number that identifies alice's client certificate in the test history, as a login's call number identifies a token.
 const CERTIFICATE: u64 = 1_000_000;
 
-/// Returns a cluster with auth enabled and a client whose certificate names alice, and root's login.
+/// Builds a cluster with auth enabled and a client whose certificate has the CN alice. Returns the history builder and
+/// the call number of root's login.
 fn script_with_certificate() -> (HistoryScript, u64) {
     let (mut script, root) = HistoryScript::with_auth();
     script.push(What::Certified {
@@ -22,8 +23,8 @@ fn script_with_certificate() -> (HistoryScript, u64) {
     (script, root)
 }
 
-/// Makes a call from the client with the certificate, with the given decision. The entry names alice if `is_named` is
-/// set, and no user otherwise.
+/// Records a call from the client that has alice's certificate, with the result `decided`. The call's log entry carries
+/// the user alice if `is_named` is set, and no user otherwise.
 fn call(script: &mut HistoryScript, op: Op, decided: Result<(), Refusal>, is_named: bool) -> u64 {
     let call = script.invoke("service", 1, None, op);
     let request = script.propose(call);

@@ -1,5 +1,5 @@
-//! Tests of JWTs. The claimed auth revision is checked against the state (P6, P18), and the expiry time against the
-//! clock of the member that handles the call (P7, P17).
+//! Tests of JWTs. A JWT's claimed auth revision is checked against the auth state (P6, P18). Its expiry time is checked
+//! against the clock of the member that handles the call (P7, P17).
 
 use super::script::*;
 use super::{assert_passes, assert_violates};
@@ -23,8 +23,8 @@ impl HistoryScript {
         call
     }
 
-    /// Records a JWT that is signed outside the cluster. Returns the AuthStatus call that supplied its auth revision
-    /// and identifies it.
+    /// Records a JWT that was signed outside the cluster and not issued by a login. The signer first calls AuthStatus.
+    /// Returns the number of that call, which identifies the JWT in the history.
     fn sign_externally(&mut self, user: &str, revision: u64, lives_ms: i64) -> u64 {
         let call = self.read_at("issuer", 1, None, Op::AuthStatus {}, self.index());
         self.sign(call, user, revision, lives_ms);
@@ -38,8 +38,8 @@ impl HistoryScript {
         call
     }
 
-    /// Maps a rejection to the error that the client receives. A caller whose token was ignored gets an invalid-token
-    /// error.
+    /// Converts the error of a rejected log entry to the error that the client receives. If the member ignored the
+    /// caller's token, the client gets an invalid-token error.
     pub(in crate::checker::tests) fn client_error(&self, call: u64, refusal: Refusal) -> Refusal {
         let has_token = |what: &What| matches!(what, What::Invoke { call: number, token: Some(_), .. } if *number == call);
         match refusal {
@@ -62,7 +62,8 @@ impl HistoryScript {
     }
 }
 
-/// Returns a cluster with auth enabled and JWTs, and root's and alice's logins. Member 3 can only verify JWTs.
+/// Builds a cluster that has auth enabled and uses JWTs, in which member 3 can verify JWTs but not sign them. Returns
+/// the history builder and the call numbers of root's and alice's logins.
 fn logged_in() -> (HistoryScript, u64, u64) {
     let mut script = HistoryScript::new();
     script.signed = Some(SignedRules {

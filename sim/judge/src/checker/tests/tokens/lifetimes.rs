@@ -1,4 +1,5 @@
-//! Tests of simple tokens: expiry (P7, P17), refresh entries (P7), and eviction by later logins.
+//! Tests of simple tokens: their expiry (P7, P17), the log entries that refresh them (P7), and their eviction by later
+//! logins.
 
 use super::script::*;
 use super::{assert_passes, assert_undecided, assert_violates};
@@ -15,7 +16,8 @@ fn rules() -> TokenRules {
     }
 }
 
-/// Returns a cluster with auth enabled and a leader, and root's and alice's logins.
+/// Builds a cluster that has a leader and auth enabled. Returns the history builder and the call numbers of root's and
+/// alice's logins.
 fn logged_in(rules: TokenRules) -> (HistoryScript, u64, u64) {
     let (mut script, root) = HistoryScript::with_auth_and_rules(rules);
     script.push(What::Role {
