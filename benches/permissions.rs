@@ -3,8 +3,8 @@
 
 use criterion::{BenchmarkId, Criterion};
 use gatehouse::state::{
-    Caller, Credential, Identity, Image, Meta, Permission, PermissionKind, Range, RawRange, State,
-    UserRecord,
+    Caller, CallerIdentity, Credential, Permission, PermissionKind, Range, RawRange, State,
+    StateImage, StateMeta, UserRecord,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::hint::black_box;
@@ -49,14 +49,14 @@ impl PermissionFixture {
             roles: BTreeSet::from(["tenants".into()]),
             ..UserRecord::default()
         };
-        let image = Image {
-            meta: Meta {
+        let image = StateImage {
+            meta: StateMeta {
                 auth_enabled: true,
-                ..Meta::default()
+                ..StateMeta::default()
             },
             users: BTreeMap::from([("alice".into(), user)]),
             roles: BTreeMap::from([("tenants".into(), (0..ranges).map(grant).collect())]),
-            ..Image::default()
+            ..StateImage::default()
         };
         // The stride is coprime with the number of ranges, so the requests visit the ranges in a scattered order.
         let request = |at: usize| Range {
@@ -66,7 +66,7 @@ impl PermissionFixture {
         PermissionFixture {
             state: State::restore(image),
             caller: Caller {
-                identity: Identity::User("alice".into(), Credential::Certificate),
+                identity: CallerIdentity::User("alice".into(), Credential::Certificate),
                 auth_revision: 0,
             },
             requests: (0..CHECKS).map(request).collect(),

@@ -13,6 +13,16 @@ pub(crate) mod bolt {
     pub type Pages = crate::bolt::PageWriter;
     #[deprecated(note = "renamed to `TreeBuilder`")]
     pub type Tree = crate::bolt::TreeBuilder;
+    #[deprecated(note = "renamed to `BoltRow`")]
+    pub type Row = crate::bolt::BoltRow;
+    #[deprecated(note = "renamed to `BoltValue`")]
+    pub use crate::bolt::BoltValue as Value;
+    #[deprecated(note = "renamed to `BucketCursor`")]
+    pub type Cursor = crate::bolt::BucketCursor;
+    #[deprecated(note = "renamed to `BoltDatabase`")]
+    pub type Database<F> = crate::bolt::BoltDatabase<F>;
+    #[deprecated(note = "renamed to `BucketLocation`")]
+    pub use crate::bolt::BucketLocation as Bucket;
 }
 
 pub(crate) mod config {
@@ -43,7 +53,7 @@ pub(crate) mod message_hooks {
 }
 
 pub(crate) mod node {
-    use crate::node::{Node, View};
+    use crate::node::{Node, ReadView};
     use std::sync::Arc;
 
     #[deprecated(note = "renamed to `ProposalRejection`")]
@@ -62,10 +72,23 @@ pub(crate) mod node {
     pub use crate::node::confirm_first_start as ask_others;
     #[deprecated(note = "renamed to `first_start_peer_router`")]
     pub use crate::node::first_start_peer_router as blank_answers;
+    #[deprecated(note = "renamed to `ReadView`")]
+    pub type View = crate::node::ReadView;
+    #[deprecated(note = "renamed to `RestoredMemberConfig`")]
+    pub type NewMember = crate::node::RestoredMemberConfig;
+    #[deprecated(note = "renamed to `OpenWatches`")]
+    pub type Watches = crate::node::OpenWatches;
+    #[deprecated(note = "renamed to `BackupStream`")]
+    pub type Backup = crate::node::BackupStream;
+    #[deprecated(note = "renamed to `EntryDecodeError`")]
+    pub use crate::node::EntryDecodeError as EntryError;
 
     impl Node {
         #[deprecated(note = "renamed to `wait_for_view`")]
-        pub async fn view_that(&self, predicate: impl FnMut(&View) -> bool) -> Option<Arc<View>> {
+        pub async fn view_that(
+            &self,
+            predicate: impl FnMut(&ReadView) -> bool,
+        ) -> Option<Arc<ReadView>> {
             self.wait_for_view(predicate).await
         }
     }
@@ -79,25 +102,43 @@ pub(crate) mod observer {
 }
 
 pub(crate) mod platform {
-    use crate::platform::{Backend, ClientTls, Disk, TlsError, TlsFiles};
+    use crate::platform::{ClientTls, Disk, DiskFile, TlsError, TlsFiles};
     use std::io;
     use std::path::PathBuf;
 
     #[cfg(not(simulated))]
     #[deprecated(note = "renamed to `ProcessUsage`")]
     pub type ProcessUse = crate::platform::ProcessUsage;
-    #[deprecated(note = "renamed to `ValueSetter`")]
-    pub type Setter<T> = crate::platform::ValueSetter<T>;
+    #[deprecated(note = "renamed to `WatchedValueSetter`")]
+    pub type Setter<T> = crate::platform::WatchedValueSetter<T>;
     #[deprecated(note = "renamed to `WatchedValue`")]
     pub type Watched<T> = crate::platform::WatchedValue<T>;
     #[deprecated(note = "renamed to `BackgroundPool`")]
     pub type Background = crate::platform::BackgroundPool;
     #[deprecated(note = "renamed to `TlsPemData`")]
     pub type TlsTexts = crate::platform::TlsPemData;
+    #[deprecated(note = "renamed to `TrafficCounters`")]
+    pub type Traffic = crate::platform::TrafficCounters;
+    #[deprecated(note = "renamed to `WorkerPoolError`")]
+    pub use crate::platform::WorkerPoolError as WorkError;
+    #[deprecated(note = "renamed to `WorkerPool`")]
+    pub type Workers = crate::platform::WorkerPool;
+    #[deprecated(note = "renamed to `DiskFile`")]
+    pub type Backend = crate::platform::DiskFile;
+    #[deprecated(note = "renamed to `CommitRegisterSlot`")]
+    pub type Slot = crate::platform::CommitRegisterSlot;
+    #[deprecated(note = "renamed to `CommitRegister`")]
+    pub type Register = crate::platform::CommitRegister;
+    #[deprecated(note = "renamed to `FlushFilterStream`")]
+    pub type Io<S> = crate::platform::FlushFilterStream<S>;
+    #[deprecated(note = "renamed to `HyperExecutor`")]
+    pub use crate::platform::HyperExecutor as Executor;
+    #[deprecated(note = "renamed to `HyperTimer`")]
+    pub use crate::platform::HyperTimer as Timer;
 
     impl Disk {
         #[deprecated(note = "renamed to `open_replacement`")]
-        pub fn second(&self) -> io::Result<Backend> {
+        pub fn second(&self) -> io::Result<DiskFile> {
             self.open_replacement()
         }
 
@@ -145,8 +186,26 @@ pub(crate) mod state {
     pub type Deleted = crate::state::DeleteResult;
     #[deprecated(note = "renamed to `RangeResult`")]
     pub type Found = crate::state::RangeResult;
+    #[deprecated(note = "renamed to `ApplyResponse`")]
+    pub use crate::state::ApplyResponse as Response;
+    #[deprecated(note = "renamed to `CallerIdentity`")]
+    pub use crate::state::CallerIdentity as Identity;
+    #[deprecated(note = "renamed to `CompareOperand`")]
+    pub use crate::state::CompareOperand as Operand;
+    #[deprecated(note = "renamed to `CompareOperator`")]
+    pub use crate::state::CompareOperator as Relation;
     #[deprecated(note = "renamed to `ParseVersionError`")]
     pub use crate::state::ParseVersionError as NotAVersion;
+    #[deprecated(note = "renamed to `StateEvent`")]
+    pub use crate::state::StateEvent as Event;
+    #[deprecated(note = "renamed to `StoreWrite`")]
+    pub use crate::state::StoreWrite as Write;
+    #[deprecated(note = "renamed to `StateMeta`")]
+    pub type Meta = crate::state::StateMeta;
+    #[deprecated(note = "renamed to `StateImage`")]
+    pub type Image = crate::state::StateImage;
+    #[deprecated(note = "renamed to `ValueSource`")]
+    pub use crate::state::ValueSource as Values;
 
     impl State {
         #[deprecated(note = "renamed to `revalidate_caller`")]
@@ -171,7 +230,9 @@ pub(crate) mod state {
 }
 
 pub(crate) mod state_v2 {
-    use crate::state::v2::{Action, Caller, CallerRoles, Event, Scope, V2, V2Rejection};
+    use crate::state::v2::{
+        Caller, CallerRoles, V2EventAction, V2KeyEvent, V2KeyScope, V2Rejection, V2State,
+    };
 
     #[deprecated(note = "renamed to `CallerRoles`")]
     pub use crate::state::v2::CallerRoles as Standing;
@@ -189,8 +250,30 @@ pub(crate) mod state_v2 {
     pub use crate::state::v2::KeyErrorKind as Fault;
     #[deprecated(note = "renamed to `V2Rejection`")]
     pub use crate::state::v2::V2Rejection as Refusal;
+    #[deprecated(note = "renamed to `V2State`")]
+    pub type V2 = crate::state::v2::V2State;
+    #[deprecated(note = "renamed to `V2WriteMethod`")]
+    pub use crate::state::v2::V2WriteMethod as Method;
+    #[deprecated(note = "renamed to `V2WriteConditions`")]
+    pub type Conditions = crate::state::v2::V2WriteConditions;
+    #[deprecated(note = "renamed to `V2KeyScope`")]
+    pub type Scope = crate::state::v2::V2KeyScope;
+    #[deprecated(note = "renamed to `V2TreeNode`")]
+    pub type Node = crate::state::v2::V2TreeNode;
+    #[deprecated(note = "renamed to `V2EventAction`")]
+    pub use crate::state::v2::V2EventAction as Action;
+    #[deprecated(note = "renamed to `V2NodeContent`")]
+    pub use crate::state::v2::V2NodeContent as Content;
+    #[deprecated(note = "renamed to `V2KeyEvent`")]
+    pub type Event = crate::state::v2::V2KeyEvent;
+    #[deprecated(note = "renamed to `V2StateMeta`")]
+    pub type Meta = crate::state::v2::V2StateMeta;
+    #[deprecated(note = "renamed to `V2Row`")]
+    pub use crate::state::v2::V2Row as Row;
+    #[deprecated(note = "renamed to `V2StateImage`")]
+    pub type Image = crate::state::v2::V2StateImage;
 
-    impl V2 {
+    impl V2State {
         #[deprecated(note = "renamed to `next_expiry`")]
         pub fn next_end(&self) -> Option<i64> {
             self.next_expiry()
@@ -205,14 +288,14 @@ pub(crate) mod state_v2 {
         pub fn told(
             &self,
             caller: &Caller,
-            scope: &Scope,
+            scope: &V2KeyScope,
             index: u64,
-        ) -> Result<Option<(u64, &Event)>, V2Rejection> {
+        ) -> Result<Option<(u64, &V2KeyEvent)>, V2Rejection> {
             self.next_event(caller, scope, index)
         }
     }
 
-    impl Action {
+    impl V2EventAction {
         #[deprecated(note = "renamed to `is_removal`")]
         pub fn ends(self) -> bool {
             self.is_removal()
@@ -234,4 +317,11 @@ pub(crate) mod window {
 #[deprecated(note = "renamed to `message_hooks`")]
 pub mod mail {
     pub use crate::message_hooks::*;
+}
+
+pub(crate) mod storage {
+    #[deprecated(note = "renamed to `KvValueReader`")]
+    pub type Reader = crate::storage::KvValueReader;
+    #[deprecated(note = "renamed to `BackupStream`")]
+    pub type Backup = crate::storage::BackupStream;
 }

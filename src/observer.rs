@@ -1,7 +1,7 @@
 //! Hooks through which a member reports events. The simulator records the events in its history; a real server ignores
 //! them. An observer must not affect the member, so it never blocks and never fails.
 
-use crate::state::{AppliedEntry, Command, Meta, Op};
+use crate::state::{AppliedEntry, Command, Op, StateMeta};
 
 pub use crate::deprecated::observer::*;
 
@@ -57,7 +57,7 @@ pub enum ObservedEvent<'a> {
         applied: &'a AppliedEntry,
         /// Metadata of the state machine, such as the applied index and the auth revision, after the log entry was
         /// applied.
-        meta: Meta,
+        meta: StateMeta,
     },
     /// Old entries were truncated from the start of the log.
     Truncated {
@@ -74,7 +74,7 @@ pub enum ObservedEvent<'a> {
     /// A snapshot replaced the member's state. The new state is durable but not yet visible to readers.
     Installed {
         /// Metadata of the installed state.
-        meta: Meta,
+        meta: StateMeta,
     },
     /// The member ran a self-check on the in-memory state that it derives from stored data, by comparing it with a
     /// freshly derived copy such as a restart would build.

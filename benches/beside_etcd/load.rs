@@ -1,9 +1,9 @@
 //! Closed-loop load generator: each client has its own connection and waits for a response before it sends the next
 //! request.
 
-use crate::client::{Client, block_on};
+use crate::client::{GrpcTestClient, block_on};
 use crate::cpu;
-use crate::harness::{Cluster, Member};
+use crate::harness::{GatehouseCluster, GatehouseMember};
 use crate::json::JsonClient;
 use gatehouse::pb::etcdserverpb as pb;
 use std::time::{Duration, Instant};
@@ -25,7 +25,7 @@ const VALUE_BYTES: usize = 256;
 
 /// The type of call to measure.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Call {
+pub(crate) enum MeasuredCall {
     /// A put of an existing or new key.
     Put,
     /// A get that sees every write acknowledged before it.
@@ -36,28 +36,28 @@ pub(crate) enum Call {
     JsonPut,
 }
 
-impl Call {
-    pub(crate) const ALL: [Call; 4] = [
-        Call::Put,
-        Call::LinearizableGet,
-        Call::SerializableGet,
-        Call::JsonPut,
+impl MeasuredCall {
+    pub(crate) const ALL: [MeasuredCall; 4] = [
+        MeasuredCall::Put,
+        MeasuredCall::LinearizableGet,
+        MeasuredCall::SerializableGet,
+        MeasuredCall::JsonPut,
     ];
 }
 
 /// A gRPC or JSON client, depending on the type of call being measured.
 enum ProtocolClient {
-    Grpc(Client),
+    Grpc(GrpcTestClient),
     Json(JsonClient),
 }
 
-impl std::fmt::Display for Call {
+impl std::fmt::Display for MeasuredCall {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.pad(match self {
-            Call::Put => "put",
-            Call::LinearizableGet => "get",
-            Call::SerializableGet => "stale",
-            Call::JsonPut => "json",
+            MeasuredCall::Put => "put",
+            MeasuredCall::LinearizableGet => "get",
+            MeasuredCall::SerializableGet => "stale",
+            MeasuredCall::JsonPut => "json",
         })
     }
 }
@@ -71,10 +71,14 @@ pub(crate) struct MeasuredCluster {
 }
 
 impl MeasuredCluster {
-    pub(crate) fn of(cluster: &Cluster) -> MeasuredCluster {
+    pub(crate) fn of(cluster: &GatehouseCluster) -> MeasuredCluster {
         MeasuredCluster {
-            addresses: cluster.members.iter().map(Member::address).collect(),
-            processes: cluster.members.iter().map(Member::pid).collect(),
+            addresses: cluster
+                .members
+                .iter()
+                .map(GatehouseMember::address)
+                .collect(),
+            processes: cluster.members.iter().map(GatehouseMember::pid).collect(),
         }
     }
 }
@@ -123,7 +127,7 @@ impl std::fmt::Display for RoundStats {
 async fn make_first_member_leader(addresses: &[String]) {
     let mut ids = Vec::new();
     for address in addresses {
-        let member = Client::anonymous(address);
+        let member = GrpcTestClient::anonymous(address);
         let status = member.status(pb::StatusRequest {}).await.unwrap();
         let id = status.header.unwrap().member_id;
         ids.push(id);
@@ -139,7 +143,7 @@ async fn make_first_member_leader(addresses: &[String]) {
 fn enable_auth(addresses: &[String]) {
     block_on(async {
         make_first_member_leader(addresses).await;
-        let admin = Client::anonymous(&addresses[0]);
+        let admin = GrpcTestClient::anonymous(&addresses[0]);
         for (name, role) in [("root", "root"), ("alice", "writer")] {
             let user = pb::AuthUserAddRequest {
                 name: name.to_owned(),
@@ -173,7 +177,11 @@ fn enable_auth(addresses: &[String]) {
 }
 
 /// Measures `calls` on both servers and prints a table of the results. `other` is the name of the second server.
-pub(crate) fn print_comparison(calls: &[Call], servers: &[MeasuredCluster; 2], other: &str) {
+pub(crate) fn print_comparison(
+    calls: &[MeasuredCall],
+    servers: &[MeasuredCluster; 2],
+    other: &str,
+) {
     servers
         .iter()
         .for_each(|server| enable_auth(&server.addresses));
@@ -191,7 +199,7 @@ pub(crate) fn print_comparison(calls: &[Call], servers: &[MeasuredCluster; 2], o
 }
 
 /// Measures `call` on both servers, and prints one table row for each number of concurrent clients.
-fn print_rows(call: Call, servers: &[MeasuredCluster; 2]) {
+fn print_rows(call: MeasuredCall, servers: &[MeasuredCluster; 2]) {
     for clients in CLIENTS {
         let mut rounds = [Vec::new(), Vec::new()];
         for round in 0..=ROUNDS {
@@ -227,17 +235,17 @@ fn block_on_multi_thread<T>(future: impl Future<Output = T>) -> T {
         .block_on(future)
 }
 
-async fn run_round(call: Call, clients: usize, server: &MeasuredCluster) -> RoundStats {
+async fn run_round(call: MeasuredCall, clients: usize, server: &MeasuredCluster) -> RoundStats {
     let addresses = &server.addresses;
     let mut ready = Vec::new();
     for at in 0..clients {
         let address = &addresses[at % addresses.len()];
         ready.push(match call {
-            Call::JsonPut => {
+            MeasuredCall::JsonPut => {
                 ProtocolClient::Json(JsonClient::logged_in(address, "alice", "secret").await)
             }
             _ => {
-                let client = Client::anonymous(address);
+                let client = GrpcTestClient::anonymous(address);
                 ProtocolClient::Grpc(client.logged_in("alice", "secret").await)
             }
         });
@@ -279,10 +287,10 @@ async fn run_round(call: Call, clients: usize, server: &MeasuredCluster) -> Roun
     }
 }
 
-async fn send_call(call: Call, client: &Client, key: String) {
+async fn send_call(call: MeasuredCall, client: &GrpcTestClient, key: String) {
     let key = key.into();
     match call {
-        Call::Put | Call::JsonPut => {
+        MeasuredCall::Put | MeasuredCall::JsonPut => {
             let value = vec![b'v'; VALUE_BYTES].into();
             let put = pb::PutRequest {
                 key,
@@ -291,8 +299,8 @@ async fn send_call(call: Call, client: &Client, key: String) {
             };
             client.put(put).await.map(drop).unwrap();
         }
-        Call::LinearizableGet | Call::SerializableGet => {
-            let serializable = matches!(call, Call::SerializableGet);
+        MeasuredCall::LinearizableGet | MeasuredCall::SerializableGet => {
+            let serializable = matches!(call, MeasuredCall::SerializableGet);
             let range = pb::RangeRequest {
                 key,
                 serializable,

@@ -48,8 +48,8 @@ mod load;
 #[cfg(not(simulated))]
 fn main() {
     use etcd::{EtcdCluster, EtcdVersion};
-    use harness::Cluster;
-    use load::{Call, MeasuredCluster, print_comparison};
+    use harness::GatehouseCluster;
+    use load::{MeasuredCall, MeasuredCluster, print_comparison};
 
     const FLAGS: &[&str] = &["--bcrypt-cost=4"];
 
@@ -59,14 +59,14 @@ fn main() {
     }
     let args: Vec<String> = std::env::args().skip(1).collect();
     let sizes: Vec<usize> = args.iter().filter_map(|arg| arg.parse().ok()).collect();
-    let mut calls = Call::ALL.to_vec();
+    let mut calls = MeasuredCall::ALL.to_vec();
     if calls.iter().any(|call| args.contains(&call.to_string())) {
         calls.retain(|call| args.contains(&call.to_string()));
     }
     for members in if sizes.is_empty() { vec![1, 3] } else { sizes } {
-        let ours = Cluster::start(members, FLAGS);
+        let ours = GatehouseCluster::start(members, FLAGS);
         if let Some(program) = &earlier {
-            let mut theirs = Cluster::prepare(members, FLAGS);
+            let mut theirs = GatehouseCluster::prepare(members, FLAGS);
             for member in &mut theirs.members {
                 let mut command = std::process::Command::new(program);
                 command.args(member.command().get_args());

@@ -1,7 +1,7 @@
 //! Measures the highest put latency while a single member compacts a million key versions.
 
-use crate::client::Client;
-use crate::relay::LinkConfig;
+use crate::client::GrpcTestClient;
+use crate::relay::NetworkLinkConfig;
 use crate::relayed_cluster::{RelayedCluster, RelayedClusterConfig};
 use futures_util::future::join_all;
 use gatehouse::pb::etcdserverpb as pb;
@@ -22,7 +22,7 @@ const EARLY_REVISION: usize = 3 * KEYS / PUTS_PER_TXN + 2 * WRITERS;
 pub(crate) async fn measure(program: fn() -> Command) -> Option<String> {
     let setup = RelayedClusterConfig {
         members: 1,
-        ..RelayedClusterConfig::over(LinkConfig::with_round_trip_ms(0))
+        ..RelayedClusterConfig::with_link(NetworkLinkConfig::with_round_trip_ms(0))
     };
     let cluster = RelayedCluster::start(program, setup);
     let client = cluster.client(cluster.wait_for_leader().await?);
@@ -57,7 +57,7 @@ async fn compact(cluster: &RelayedCluster, revision: i64) -> (Duration, Duration
 }
 
 /// Sends the puts that are assigned to writer number `writer`. All writers together create `VERSIONS` key versions.
-async fn fill(client: &Client, writer: usize) {
+async fn fill(client: &GrpcTestClient, writer: usize) {
     let put = |number: usize| pb::RequestOp {
         request: Some(pb::request_op::Request::RequestPut(pb::PutRequest {
             key: format!("key-{}", number % KEYS).into(),

@@ -1,7 +1,7 @@
 //! Renews 600 leases with a TTL of 5 s over one keep-alive stream, as the Go client does. The round trip between
 //! members takes 10 ms.
 
-use crate::relay::LinkConfig;
+use crate::relay::NetworkLinkConfig;
 use crate::relayed_cluster::{RelayedCluster, RelayedClusterConfig};
 use futures_util::future::join_all;
 use gatehouse::pb::etcdserverpb as pb;
@@ -18,7 +18,7 @@ const TTL_S: i64 = 5;
 const DURATION: Duration = Duration::from_secs(12);
 
 pub(crate) async fn measure(program: fn() -> Command) -> Option<String> {
-    let setup = RelayedClusterConfig::over(LinkConfig::with_round_trip_ms(10));
+    let setup = RelayedClusterConfig::with_link(NetworkLinkConfig::with_round_trip_ms(10));
     let cluster = RelayedCluster::start(program, setup);
     let leader = cluster.wait_for_leader().await?;
     let at_leader = renew(&cluster, leader).await;

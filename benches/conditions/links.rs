@@ -1,6 +1,6 @@
 //! Measures clusters whose members are connected by a network with low bandwidth or high latency.
 
-use crate::relay::LinkConfig;
+use crate::relay::NetworkLinkConfig;
 use crate::relayed_cluster::{RelayedCluster, RelayedClusterConfig};
 use futures_util::future::join_all;
 use std::process::Command;
@@ -14,13 +14,13 @@ const DURATION: Duration = Duration::from_secs(8);
 
 /// Measures the latency of one 1 MB put at the leader, with a bandwidth of 2 Mbit/s between members.
 pub(crate) async fn large_put(program: fn() -> Command) -> Option<String> {
-    let link = LinkConfig {
+    let link = NetworkLinkConfig {
         bits_per_second: Some(2_000_000),
-        ..LinkConfig::with_round_trip_ms(10)
+        ..NetworkLinkConfig::with_round_trip_ms(10)
     };
     let setup = RelayedClusterConfig {
         election_ms: 5_000,
-        ..RelayedClusterConfig::over(link)
+        ..RelayedClusterConfig::with_link(link)
     };
     let cluster = RelayedCluster::start(program, setup);
     let leader = cluster.client(cluster.wait_for_leader().await?);
@@ -39,7 +39,7 @@ pub(crate) async fn forming(program: fn() -> Command) -> Option<String> {
     let setup = RelayedClusterConfig {
         election_ms: 5_000,
         peer_tls: true,
-        ..RelayedClusterConfig::over(LinkConfig::with_round_trip_ms(600))
+        ..RelayedClusterConfig::with_link(NetworkLinkConfig::with_round_trip_ms(600))
     };
     let start = Instant::now();
     RelayedCluster::start(program, setup)
@@ -53,7 +53,7 @@ pub(crate) async fn forming(program: fn() -> Command) -> Option<String> {
 pub(crate) async fn throughput(program: fn() -> Command) -> Option<String> {
     let setup = RelayedClusterConfig {
         election_ms: 5_000,
-        ..RelayedClusterConfig::over(LinkConfig::with_round_trip_ms(100))
+        ..RelayedClusterConfig::with_link(NetworkLinkConfig::with_round_trip_ms(100))
     };
     let cluster = RelayedCluster::start(program, setup);
     let leader = cluster.wait_for_leader().await?;

@@ -3,7 +3,7 @@
 //! `etcdctl snapshot restore`.
 
 use crate::catch_up::{BASELINE_DURATION, fill, p99_write_latency_during};
-use crate::harness::{Cluster, Member, free_port, gatehouse, run_to_exit};
+use crate::harness::{GatehouseCluster, GatehouseMember, free_port, gatehouse, run_to_exit};
 use crate::{block_on, check_below};
 use std::path::Path;
 use std::process::Command;
@@ -38,7 +38,7 @@ struct SnapshotCost {
 }
 
 pub(crate) fn run() -> bool {
-    let cluster = Cluster::start(1, &["--quota-backend-bytes=-1"]);
+    let cluster = GatehouseCluster::start(1, &["--quota-backend-bytes=-1"]);
     let member = &cluster.members[0];
     block_on(fill(member, KEYS, VALUE_BYTES));
     // A backup is normally saved on another machine, so saving it should use neither the member's disk nor its CPUs.
@@ -77,7 +77,7 @@ pub(crate) fn run() -> bool {
         && latency_ok
 }
 
-fn save(member: &Member, file: &Path) -> SnapshotCost {
+fn save(member: &GatehouseMember, file: &Path) -> SnapshotCost {
     let before = p99_write_latency_during(member, |_| std::thread::sleep(BASELINE_DURATION));
     let resident = || member.memory_bytes("VmRSS");
     let (memory_before, done) = (resident(), AtomicBool::new(false));

@@ -1,8 +1,8 @@
 //! A member that lags far behind catches up by snapshot while the other members serve clients. Write latency must
 //! barely rise.
 
-use crate::client::Client;
-use crate::harness::{Cluster, Member, eventually};
+use crate::client::GrpcTestClient;
+use crate::harness::{GatehouseCluster, GatehouseMember, eventually};
 use crate::{block_on, check_below};
 use gatehouse::pb::etcdserverpb as pb;
 use std::sync::Arc;
@@ -35,7 +35,7 @@ const MEMORY_MAX: f64 = 2.0;
 const P99_RATIO_MAX: f64 = 5.0;
 
 pub(crate) fn run() -> bool {
-    let mut cluster = Cluster::start(3, &["--quota-backend-bytes=-1"]);
+    let mut cluster = GatehouseCluster::start(3, &["--quota-backend-bytes=-1"]);
     let lagging_index = leader(&cluster).map_or(0, |leader| (leader + 1) % 3);
     cluster.members[lagging_index].kill();
     let leader = eventually("a leader", || leader(&cluster));
@@ -92,19 +92,23 @@ pub(crate) fn run() -> bool {
 }
 
 /// Borrows two different members, the first one mutably.
-fn two_members(members: &mut [Member], first: usize, second: usize) -> (&mut Member, &Member) {
+fn two_members(
+    members: &mut [GatehouseMember],
+    first: usize,
+    second: usize,
+) -> (&mut GatehouseMember, &GatehouseMember) {
     let [first, second] = members.get_disjoint_mut([first, second]).unwrap();
     (first, second)
 }
 
-async fn status(member: &Member) -> Result<pb::StatusResponse, tonic::Status> {
-    let client = Client::anonymous(&member.address());
+async fn status(member: &GatehouseMember) -> Result<pb::StatusResponse, tonic::Status> {
+    let client = GrpcTestClient::anonymous(&member.address());
     client.status(pb::StatusRequest {}).await
 }
 
 /// Returns the index in `cluster.members` of the member that reports itself as leader.
-fn leader(cluster: &Cluster) -> Option<usize> {
-    let leads = |member: &Member| {
+fn leader(cluster: &GatehouseCluster) -> Option<usize> {
+    let leads = |member: &GatehouseMember| {
         let status = block_on(status(member));
         status.is_ok_and(|status| status.leader == status.header.unwrap().member_id)
     };
@@ -112,10 +116,10 @@ fn leader(cluster: &Cluster) -> Option<usize> {
 }
 
 /// Writes `keys` keys, each with a value of `bytes` bytes.
-pub(crate) async fn fill(leader: &Member, keys: u64, bytes: usize) {
+pub(crate) async fn fill(leader: &GatehouseMember, keys: u64, bytes: usize) {
     let address = leader.address();
     let writers = (0..WRITERS).map(|writer| {
-        let client = Client::anonymous(&address);
+        let client = GrpcTestClient::anonymous(&address);
         tokio::spawn(async move {
             let value = "v".repeat(bytes);
             for number in 0..keys / WRITERS {
@@ -130,7 +134,10 @@ pub(crate) async fn fill(leader: &Member, keys: u64, bytes: usize) {
 }
 
 /// Returns the p99 latency of writes at `leader` while the given action runs, in seconds.
-pub(crate) fn p99_write_latency_during(leader: &Member, action: impl FnOnce(&Member)) -> f64 {
+pub(crate) fn p99_write_latency_during(
+    leader: &GatehouseMember,
+    action: impl FnOnce(&GatehouseMember),
+) -> f64 {
     let done = Arc::new(AtomicBool::new(false));
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(1)
@@ -140,7 +147,10 @@ pub(crate) fn p99_write_latency_during(leader: &Member, action: impl FnOnce(&Mem
     let clients = (0..CLIENTS).map(|client| {
         let (done, address) = (Arc::clone(&done), leader.address());
         runtime.spawn(async move {
-            let (client, key) = (Client::anonymous(&address), format!("client/{client}"));
+            let (client, key) = (
+                GrpcTestClient::anonymous(&address),
+                format!("client/{client}"),
+            );
             let mut latencies = Vec::new();
             while !done.load(Ordering::Relaxed) {
                 let start = Instant::now();

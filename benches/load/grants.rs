@@ -1,8 +1,8 @@
 //! Measures how long it takes to grant one user permissions on many key ranges, as an administrator's script would.
 
 use crate::block_on;
-use crate::client::Client;
-use crate::harness::Cluster;
+use crate::client::GrpcTestClient;
+use crate::harness::GatehouseCluster;
 use gatehouse::pb::authpb::{Permission, permission};
 use gatehouse::pb::etcdserverpb as pb;
 use std::time::Instant;
@@ -15,7 +15,7 @@ pub(crate) const PARALLEL: usize = 8;
 const SECONDS_MAX: f64 = 5.0;
 
 pub(crate) fn run() -> bool {
-    let cluster = Cluster::start(1, &["--bcrypt-cost=4"]);
+    let cluster = GatehouseCluster::start(1, &["--bcrypt-cost=4"]);
     let seconds = block_on(async {
         let root = enable_auth(&cluster.addresses()).await;
         let start = Instant::now();
@@ -43,8 +43,8 @@ pub(crate) fn run() -> bool {
 
 /// Creates the users `root` and `alice`, gives `alice` a role without permissions, and enables auth. Returns a client
 /// that is logged in as `root`.
-pub(crate) async fn enable_auth(address: &str) -> Client {
-    let anonymous = Client::anonymous(address);
+pub(crate) async fn enable_auth(address: &str) -> GrpcTestClient {
+    let anonymous = GrpcTestClient::anonymous(address);
     for (name, role) in [("root", "root"), ("alice", "tenants")] {
         let (name, role) = (name.to_owned(), role.to_owned());
         let add = pb::AuthUserAddRequest {
@@ -66,7 +66,7 @@ pub(crate) async fn enable_auth(address: &str) -> Client {
 }
 
 /// Grants a permission on every `PARALLEL`-th key range, starting with range number `first`.
-async fn grant(root: Client, first: usize) {
+async fn grant(root: GrpcTestClient, first: usize) {
     for at in (first..RANGES).step_by(PARALLEL) {
         let (key, range_end) = range(at);
         let perm = Permission {

@@ -2,8 +2,8 @@
 //! core for a while. The benchmark therefore has two targets: logins must use all cores, and put latency must barely
 //! rise.
 
-use crate::client::Client;
-use crate::harness::Cluster;
+use crate::client::GrpcTestClient;
+use crate::harness::GatehouseCluster;
 use crate::{block_on, check_at_least};
 use std::time::{Duration, Instant};
 
@@ -25,15 +25,18 @@ const SHARE_MIN: f64 = 0.9;
 const P99_RATIO_MAX: f64 = 3.0;
 
 pub(crate) fn run() -> bool {
-    let cluster = Cluster::start(1, &[&format!("--bcrypt-cost={BCRYPT_COST}")]);
+    let cluster = GatehouseCluster::start(1, &[&format!("--bcrypt-cost={BCRYPT_COST}")]);
     let address = cluster.addresses();
     let before = seconds_per_bcrypt_verify();
     let (idle, busy, rate) = block_on(async {
         crate::grants::enable_auth(&address).await;
-        let token = Client::anonymous(&address).login("root", "rootpw").await;
+        let token = GrpcTestClient::anonymous(&address)
+            .login("root", "rootpw")
+            .await;
         let token = token.unwrap();
         let idle = p99_of_puts(&address, &token);
-        let logins = (0..CLIENTS).map(|_| tokio::spawn(log_in(Client::anonymous(&address))));
+        let logins =
+            (0..CLIENTS).map(|_| tokio::spawn(log_in(GrpcTestClient::anonymous(&address))));
         let logins: Vec<_> = logins.collect();
         let busy = p99_of_puts(&address, &token);
         let mut rate = 0.0;
@@ -92,7 +95,7 @@ fn seconds_per_bcrypt_verify() -> f64 {
 }
 
 /// Logs in repeatedly for `PHASE_DURATION`. Returns the logins per second.
-async fn log_in(client: Client) -> f64 {
+async fn log_in(client: GrpcTestClient) -> f64 {
     let (start, mut logins) = (Instant::now(), 0.0);
     while start.elapsed() < PHASE_DURATION {
         client.login("alice", "alicepw").await.unwrap();
@@ -105,7 +108,7 @@ async fn log_in(client: Client) -> f64 {
 /// thread, so that the scheduling of the login clients does not distort the result.
 fn p99_of_puts(address: &str, token: &str) -> Duration {
     let puts = async || {
-        let client = Client::anonymous(address).with_token("token", token);
+        let client = GrpcTestClient::anonymous(address).with_token("token", token);
         let (start, mut times) = (Instant::now(), Vec::new());
         while start.elapsed() < PHASE_DURATION {
             let sent = Instant::now();

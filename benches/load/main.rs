@@ -58,7 +58,7 @@ const LONG_BENCHMARK: &str = "million-logins";
 
 /// A function that runs one benchmark and returns whether it met its targets.
 #[cfg(not(simulated))]
-type Benchmark = fn() -> bool;
+type BenchmarkFn = fn() -> bool;
 
 #[cfg(simulated)]
 fn main() -> ExitCode {
@@ -70,7 +70,7 @@ fn main() -> ExitCode {
 fn main() -> ExitCode {
     let args: Vec<String> = std::env::args().skip(1).collect();
     let args: Vec<&String> = args.iter().filter(|arg| !arg.starts_with('-')).collect();
-    let benchmarks: [(&str, Benchmark); 7] = [
+    let benchmarks: [(&str, BenchmarkFn); 7] = [
         ("puts", puts::run),
         ("watchers", watchers::run),
         ("grants", grants::run),

@@ -1,8 +1,8 @@
 //! Performs a million logins at one member. Each login creates a token, a log entry and a hash, none of which may be
 //! kept forever: the member's memory must stay bounded, and writes must be no slower afterwards.
 
-use crate::client::Client;
-use crate::harness::{Cluster, Member};
+use crate::client::GrpcTestClient;
+use crate::harness::{GatehouseCluster, GatehouseMember};
 use crate::{block_on, check_below};
 use gatehouse::pb::etcdserverpb as pb;
 use std::sync::Arc;
@@ -32,7 +32,7 @@ const GROWTH_MAX: f64 = 256.0;
 const P99_RATIO_MAX: f64 = 2.0;
 
 pub(crate) fn run() -> bool {
-    let cluster = Cluster::start(1, &["--bcrypt-cost=4"]);
+    let cluster = GatehouseCluster::start(1, &["--bcrypt-cost=4"]);
     let member = &cluster.members[0];
     let (grown, p99_ratio) = block_on(async {
         let root = crate::grants::enable_auth(&member.address()).await;
@@ -69,12 +69,12 @@ pub(crate) fn run() -> bool {
 }
 
 #[expect(clippy::cast_precision_loss, reason = "the value is only displayed")]
-fn mebibytes(member: &Member) -> f64 {
+fn mebibytes(member: &GatehouseMember) -> f64 {
     member.memory_bytes("VmRSS") as f64 / f64::from(1 << 20)
 }
 
 /// Creates the users. Returns the connections, each with the name of the user who logs in on it.
-async fn connections(root: &Client, address: &str) -> Vec<(String, Client)> {
+async fn connections(root: &GrpcTestClient, address: &str) -> Vec<(String, GrpcTestClient)> {
     let name = |number| format!("user{number}");
     for number in 0..USERS {
         let add = pb::AuthUserAddRequest {
@@ -84,12 +84,12 @@ async fn connections(root: &Client, address: &str) -> Vec<(String, Client)> {
         };
         root.user_add(add).await.unwrap();
     }
-    let connection = |number| (name(number % USERS), Client::anonymous(address));
+    let connection = |number| (name(number % USERS), GrpcTestClient::anonymous(address));
     (0..CONNECTIONS).map(connection).collect()
 }
 
 /// Performs `times` logins in total, spread evenly over the connections.
-async fn log_in(connections: &[(String, Client)], times: usize) {
+async fn log_in(connections: &[(String, GrpcTestClient)], times: usize) {
     let each = connections.iter().cloned().map(|(name, client)| {
         tokio::spawn(async move {
             for _ in 0..times / CONNECTIONS {
@@ -103,7 +103,7 @@ async fn log_in(connections: &[(String, Client)], times: usize) {
 }
 
 /// Returns the p99 latency of `client`'s puts while the future `load` runs, in seconds.
-async fn p99_put_latency_during(client: Client, load: impl Future<Output = ()>) -> f64 {
+async fn p99_put_latency_during(client: GrpcTestClient, load: impl Future<Output = ()>) -> f64 {
     let done = Arc::new(AtomicBool::new(false));
     let is_done = Arc::clone(&done);
     let puts = tokio::spawn(async move {

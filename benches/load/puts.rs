@@ -1,7 +1,7 @@
 //! Measures put throughput with clients that each wait for a response before their next put. Puts that wait for the
 //! disk at the same time share one sync (group commit), so many clients achieve a much higher rate than one.
 
-use crate::client::Client;
+use crate::client::GrpcTestClient;
 use crate::syncs::SyncCountingMember;
 use crate::{block_on, check_at_least};
 use std::time::{Duration, Instant};
@@ -61,7 +61,8 @@ fn measure_puts(member: &SyncCountingMember, clients: usize) -> PutThroughput {
     let syncs = member.syncs();
     let start = Instant::now();
     let puts = block_on(async {
-        let clients = (0..clients).map(|at| tokio::spawn(put(Client::anonymous(&address), at)));
+        let clients =
+            (0..clients).map(|at| tokio::spawn(put(GrpcTestClient::anonymous(&address), at)));
         let clients: Vec<_> = clients.collect();
         let mut puts = 0;
         for client in clients {
@@ -76,7 +77,7 @@ fn measure_puts(member: &SyncCountingMember, clients: usize) -> PutThroughput {
 }
 
 /// Puts repeatedly for `DURATION`. Returns the number of puts.
-async fn put(client: Client, at: usize) -> u64 {
+async fn put(client: GrpcTestClient, at: usize) -> u64 {
     let (start, key) = (Instant::now(), format!("client/{at}"));
     let mut puts = 0;
     while start.elapsed() < DURATION {

@@ -1,7 +1,7 @@
 //! Runs a member whose disk syncs are counted and delayed by a preloaded library. The library is built from `syncs.c`
 //! with the C compiler that Rust uses for linking.
 
-use crate::harness::Cluster;
+use crate::harness::GatehouseCluster;
 use std::fs;
 use std::path::Path;
 use std::process::Command;
@@ -9,13 +9,13 @@ use std::time::Duration;
 
 /// A running member whose disk syncs are counted.
 pub(crate) struct SyncCountingMember {
-    pub(crate) cluster: Cluster,
+    pub(crate) cluster: GatehouseCluster,
 }
 
 impl SyncCountingMember {
     /// Starts a single-member cluster in which `delay` is added to each disk sync.
     pub(crate) fn start(delay: Duration) -> SyncCountingMember {
-        let mut cluster = Cluster::prepare(1, &[]);
+        let mut cluster = GatehouseCluster::prepare(1, &[]);
         let library = cluster.directory().join("syncs.so");
         let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("benches/load/syncs.c");
         let mut compiler = Command::new("cc");

@@ -1,8 +1,8 @@
 //! Opens many watches on one key, each on its own stream. Every watch must receive every change.
 
 use crate::block_on;
-use crate::client::Client;
-use crate::harness::Cluster;
+use crate::client::GrpcTestClient;
+use crate::harness::GatehouseCluster;
 use gatehouse::pb::etcdserverpb as pb;
 use gatehouse::platform::{Channel, ChannelOptions};
 use pb::watch_client::WatchClient;
@@ -20,7 +20,7 @@ const CHANGES: usize = 100;
 const KEY: &str = "watched";
 
 pub(crate) fn run() -> bool {
-    let cluster = Cluster::start(1, &[]);
+    let cluster = GatehouseCluster::start(1, &[]);
     let address = cluster.addresses();
     let (took, complete) = block_on(async {
         let mut watchers = Vec::new();
@@ -35,7 +35,7 @@ pub(crate) fn run() -> bool {
             .into_iter()
             .map(|watch| tokio::spawn(receives_all_changes(watch)))
             .collect();
-        let writer = Client::anonymous(&address);
+        let writer = GrpcTestClient::anonymous(&address);
         for value in 0..CHANGES {
             writer.set(KEY, &value.to_string()).await.unwrap();
         }

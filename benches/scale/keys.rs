@@ -1,7 +1,7 @@
 //! Measures stores of up to a million 64-byte keys with small values: the latency of reading a page and of counting all
 //! keys, and the memory use.
 
-use crate::server::Server;
+use crate::server::MeasuredServer;
 use gatehouse::pb::etcdserverpb as pb;
 use std::time::Instant;
 
@@ -21,7 +21,7 @@ pub(crate) fn measure() {
         "{:<10} {:>9} {:>12} {:>12} {:>12} {:>12} {:>10} {:>10}",
         "server", "keys", "page ms", "old page ms", "count ms", "puts/s", "MiB", "restarted"
     );
-    for mut server in Server::start_both() {
+    for mut server in MeasuredServer::start_both() {
         let mut before = 0;
         for size in SIZES {
             let runtime = tokio::runtime::Runtime::new().unwrap();
@@ -46,7 +46,7 @@ pub(crate) fn measure() {
 
 /// Returns the median latencies, in milliseconds, of reading a page, reading a page at an older revision, and counting
 /// all keys.
-async fn read_latencies(server: &Server) -> [f64; 3] {
+async fn read_latencies(server: &MeasuredServer) -> [f64; 3] {
     let client = server.client();
     let all = pb::RangeRequest {
         key: b"\0".as_slice().into(),

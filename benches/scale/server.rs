@@ -1,8 +1,8 @@
 //! A single Gatehouse or etcd member with its store on disk.
 
-use crate::client::Client;
+use crate::client::GrpcTestClient;
 use crate::etcd::{EtcdCluster, EtcdVersion};
-use crate::harness::{Cluster, eventually};
+use crate::harness::{GatehouseCluster, eventually};
 use gatehouse::pb::etcdserverpb as pb;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -13,55 +13,59 @@ const WRITERS: usize = 8;
 
 const PUTS_PER_TXN: usize = 100;
 
-pub(crate) enum Server {
-    Gatehouse(Cluster),
+pub(crate) enum MeasuredServer {
+    Gatehouse(GatehouseCluster),
     Etcd(EtcdCluster),
 }
 
-impl Server {
+impl MeasuredServer {
     /// Starts Gatehouse, and also etcd if it is installed.
-    pub(crate) fn start_both() -> Vec<Server> {
-        let mut both = vec![Server::Gatehouse(Cluster::start(
+    pub(crate) fn start_both() -> Vec<MeasuredServer> {
+        let mut both = vec![MeasuredServer::Gatehouse(GatehouseCluster::start(
             1,
             &["--quota-backend-bytes=-1"],
         ))];
         if EtcdVersion::installed().is_some() {
             let directory = tempfile::TempDir::new().unwrap();
             let quota = "--quota-backend-bytes=16000000000".to_owned();
-            both.push(Server::Etcd(EtcdCluster::start_in(directory, 1, &[quota])));
+            both.push(MeasuredServer::Etcd(EtcdCluster::start_in(
+                directory,
+                1,
+                &[quota],
+            )));
         }
         both
     }
 
     pub(crate) fn name(&self) -> &'static str {
         match self {
-            Server::Gatehouse(_) => "gatehouse",
-            Server::Etcd(_) => "etcd",
+            MeasuredServer::Gatehouse(_) => "gatehouse",
+            MeasuredServer::Etcd(_) => "etcd",
         }
     }
 
     pub(crate) fn address(&self) -> String {
         match self {
-            Server::Gatehouse(cluster) => cluster.members[0].address(),
-            Server::Etcd(etcd) => etcd.address(),
+            MeasuredServer::Gatehouse(cluster) => cluster.members[0].address(),
+            MeasuredServer::Etcd(etcd) => etcd.address(),
         }
     }
 
-    pub(crate) fn client(&self) -> Client {
-        Client::anonymous(&self.address())
+    pub(crate) fn client(&self) -> GrpcTestClient {
+        GrpcTestClient::anonymous(&self.address())
     }
 
     /// Shuts the server down gracefully and starts it again. Returns the time from the new start until the server
     /// serves a read.
     pub(crate) fn restart(&mut self) -> Duration {
         let start = match self {
-            Server::Gatehouse(cluster) => {
+            MeasuredServer::Gatehouse(cluster) => {
                 cluster.members[0].terminate();
                 let start = Instant::now();
                 cluster.members[0].start();
                 start
             }
-            Server::Etcd(etcd) => etcd.restart(),
+            MeasuredServer::Etcd(etcd) => etcd.restart(),
         };
         eventually("a response", || {
             crate::client::block_on(self.client().get("any")).ok()
@@ -72,8 +76,8 @@ impl Server {
     /// Returns the server's resident memory, in bytes.
     pub(crate) fn memory_bytes(&self) -> u64 {
         let process = match self {
-            Server::Gatehouse(cluster) => cluster.members[0].pid(),
-            Server::Etcd(etcd) => etcd.pids()[0],
+            MeasuredServer::Gatehouse(cluster) => cluster.members[0].pid(),
+            MeasuredServer::Etcd(etcd) => etcd.pids()[0],
         };
         crate::harness::memory_bytes(process, "VmRSS")
     }
@@ -81,8 +85,8 @@ impl Server {
     /// Returns the disk space that the data directory uses, in bytes.
     pub(crate) fn disk_bytes(&self) -> u64 {
         match self {
-            Server::Gatehouse(cluster) => disk_usage(&cluster.members[0].data_dir),
-            Server::Etcd(etcd) => disk_usage(&etcd.data_dir()),
+            MeasuredServer::Gatehouse(cluster) => disk_usage(&cluster.members[0].data_dir),
+            MeasuredServer::Etcd(etcd) => disk_usage(&etcd.data_dir()),
         }
     }
 

@@ -2,8 +2,8 @@
 //! start on the store. The environment variable `GATEHOUSE_EARLIER` names the earlier executable.
 
 use crate::client::block_on;
-use crate::harness::{Cluster, Member, eventually};
-use crate::server::Server;
+use crate::harness::{GatehouseCluster, GatehouseMember, eventually};
+use crate::server::MeasuredServer;
 use gatehouse::pb::etcdserverpb as pb;
 use std::ffi::OsStr;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
@@ -23,8 +23,10 @@ pub(crate) fn measure() {
         "keys", "value bytes", "earlier s", "first start s", "next start s"
     );
     for (keys, bytes) in STORES {
-        let mut server =
-            Server::Gatehouse(Cluster::start(1, &["--quota-backend-bytes=16000000000"]));
+        let mut server = MeasuredServer::Gatehouse(GatehouseCluster::start(
+            1,
+            &["--quota-backend-bytes=16000000000"],
+        ));
         member(&mut server).terminate();
         std::fs::remove_dir_all(&member(&mut server).data_dir).unwrap();
         start(&mut server, &earlier);
@@ -43,15 +45,15 @@ pub(crate) fn measure() {
     }
 }
 
-fn member(server: &mut Server) -> &mut Member {
+fn member(server: &mut MeasuredServer) -> &mut GatehouseMember {
     match server {
-        Server::Gatehouse(cluster) => &mut cluster.members[0],
-        Server::Etcd(_) => unreachable!("no etcd is started here"),
+        MeasuredServer::Gatehouse(cluster) => &mut cluster.members[0],
+        MeasuredServer::Etcd(_) => unreachable!("no etcd is started here"),
     }
 }
 
 /// Starts the member with the executable `program`. Returns the seconds until it serves a read.
-fn start(server: &mut Server, program: &OsStr) -> f64 {
+fn start(server: &mut MeasuredServer, program: &OsStr) -> f64 {
     let mut command = Command::new(program);
     command.args(member(server).command().get_args());
     let start = Instant::now();
@@ -61,7 +63,7 @@ fn start(server: &mut Server, program: &OsStr) -> f64 {
 }
 
 /// Returns the number of key-value pairs and a hash over all of them.
-async fn content(server: &Server) -> (usize, u64) {
+async fn content(server: &MeasuredServer) -> (usize, u64) {
     let (client, mut count, mut hasher) = (server.client(), 0, DefaultHasher::new());
     // Read one four-digit key prefix at a time, to keep each response small.
     for prefix in 0..2_000 {

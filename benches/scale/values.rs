@@ -1,6 +1,6 @@
 //! Writes 2 KiB values, 100 per transaction, and measures the write rate, the disk use and the restart time.
 
-use crate::server::Server;
+use crate::server::MeasuredServer;
 use std::time::Duration;
 
 /// Store sizes to measure, in keys. One store grows through these sizes, up to a gigabyte.
@@ -16,7 +16,7 @@ pub(crate) fn measure() {
         "{:<10} {:>9} {:>12} {:>12} {:>12}",
         "server", "keys", "keys/s", "disk MiB", "restart s"
     );
-    for mut server in Server::start_both() {
+    for mut server in MeasuredServer::start_both() {
         let mut before = 0;
         for size in SIZES {
             let runtime = tokio::runtime::Runtime::new().unwrap();

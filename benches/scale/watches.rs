@@ -1,8 +1,8 @@
 //! Measures watches: the events delivered per second, and the delay from the start of a put to the delivery of its
 //! event.
 
-use crate::client::Client;
-use crate::server::Server;
+use crate::client::GrpcTestClient;
+use crate::server::MeasuredServer;
 use gatehouse::pb::etcdserverpb as pb;
 use gatehouse::platform::{Channel, ChannelOptions};
 use pb::watch_client::WatchClient;
@@ -49,7 +49,7 @@ pub(crate) fn measure() {
         "{:<26} {:<10} {:>12} {:>10} {:>10}",
         "watches", "server", "events/s", "p50 ms", "p99 ms"
     );
-    let servers = Server::start_both();
+    let servers = MeasuredServer::start_both();
     for case in &CASES {
         for server in &servers {
             let runtime = tokio::runtime::Runtime::new().unwrap();
@@ -67,7 +67,7 @@ pub(crate) fn measure() {
 }
 
 /// Runs one workload. Returns the events per second and the delay of each event.
-async fn run(case: &'static WatchWorkload, server: &Server) -> (f64, Vec<Duration>) {
+async fn run(case: &'static WatchWorkload, server: &MeasuredServer) -> (f64, Vec<Duration>) {
     let start = Instant::now();
     let mut streams = Vec::new();
     let mut channel = Channel::new(server.address(), ChannelOptions::default());
@@ -127,7 +127,12 @@ async fn open(
 }
 
 /// Writes to the watched keys in turn. Each value holds the time at which its put began, in microseconds since `start`.
-async fn write(client: Client, case: &'static WatchWorkload, writer: usize, start: Instant) {
+async fn write(
+    client: GrpcTestClient,
+    case: &'static WatchWorkload,
+    writer: usize,
+    start: Instant,
+) {
     let watches = case.streams * case.watches_per_stream;
     for number in (writer..case.puts).step_by(case.writers) {
         let now = start.elapsed().as_micros().to_string();

@@ -3,7 +3,7 @@
 
 use crate::error::LiveError;
 use crate::members::AdminClient;
-use crate::namespace::{Namespace, ROOT};
+use crate::namespace::{PlanNamespace, ROOT};
 use crate::revisions::RevisionMap;
 use futures_util::stream::{self, StreamExt as _};
 use gatehouse::pb::etcdserverpb as pb;
@@ -66,7 +66,7 @@ impl AdminClient {
             let what = format!("reading at {}", self.url(member));
             let channel = std::slice::from_ref(channel);
             let read = |channel, request| async { KvClient::new(channel).range(request).await };
-            self.request_via(channel, &what, probe_request(), read)
+            self.request_via(channel, &what, missing_key_request(), read)
                 .await?;
         }
         Ok(())
@@ -76,7 +76,7 @@ impl AdminClient {
     pub(crate) async fn revision(&self) -> Result<i64, LiveError> {
         let response = self.request(
             "reading the revision",
-            probe_request(),
+            missing_key_request(),
             |channel, request| async { KvClient::new(channel).range(request).await },
         );
         Ok(response.await?.header.map_or(0, |header| header.revision))
@@ -87,7 +87,7 @@ impl AdminClient {
     pub(crate) async fn revisions(
         &self,
         base: i64,
-        names: &Namespace,
+        names: &PlanNamespace,
     ) -> Result<RevisionMap, LiveError> {
         let newest = self.revision().await?;
         let mut foreign = Vec::new();
@@ -108,7 +108,7 @@ impl AdminClient {
     async fn collect_foreign_revisions(
         &self,
         (first, last): (i64, i64),
-        names: &Namespace,
+        names: &PlanNamespace,
         foreign: &mut Vec<i64>,
     ) -> Result<(), LiveError> {
         let create = pb::WatchCreateRequest {
@@ -174,7 +174,7 @@ impl AdminClient {
     pub(crate) async fn clean(
         &self,
         initial: &InitialAuthState,
-        names: &Namespace,
+        names: &PlanNamespace,
     ) -> Result<(), LiveError> {
         self.log_in().await?;
         let (key, range_end) = names.range();
@@ -236,7 +236,7 @@ impl AdminClient {
 }
 
 /// Returns a Range request for a key that is not expected to exist. It serves as a cheap linearizable read.
-fn probe_request() -> pb::RangeRequest {
+fn missing_key_request() -> pb::RangeRequest {
     pb::RangeRequest {
         key: "\0".into(),
         ..pb::RangeRequest::default()

@@ -2,7 +2,7 @@
 
 use crate::error::LiveError;
 use crate::faults::{FAULT_KINDS, FaultCommands};
-use crate::members::{AdminClient, Endpoint};
+use crate::members::{AdminClient, MemberEndpoint};
 use crate::namespace::ROOT;
 use clap::{Parser, ValueEnum};
 use gatehouse::platform::{ClientTls, TlsFiles, TlsRules, address_in};
@@ -150,7 +150,7 @@ impl Args {
                     text.escape_debug()
                 ))
             })?;
-            endpoints.push(Endpoint {
+            endpoints.push(MemberEndpoint {
                 address: address.to_owned(),
                 url,
             });

@@ -5,7 +5,7 @@ use crate::error::LiveError;
 use crate::members::AdminClient;
 use gatehouse_clients::environment::ClientEnvironment;
 use gatehouse_clients::plan::{
-    Fault, FaultKind, FaultTime, MemberRole, MemberSelector as Chosen, Span,
+    Fault, FaultKind, FaultTime, MemberRole, MemberSelector as Chosen, RandomRange,
 };
 use gatehouse_clients::rng::{Rng, RngPurpose};
 use gatehouse_judge::record::What;
@@ -24,12 +24,12 @@ pub(crate) const FAULT_KINDS: [(&str, &str); 3] = [
 ];
 
 /// Bounds of the random delay before a generated fault starts, in milliseconds.
-const START_DELAY_MS: Span = Span {
+const START_DELAY_MS: RandomRange = RandomRange {
     low: 0,
     high: 1_000,
 };
 /// Bounds of the random duration of a generated fault, in milliseconds.
-const DURATION_MS: Span = Span {
+const DURATION_MS: RandomRange = RandomRange {
     low: 200,
     high: 3_000,
 };
@@ -158,7 +158,8 @@ pub(crate) async fn inject(
         return Ok(());
     }
     let mut rng = Rng::new(site.seed().wrapping_add(number), RngPurpose::Faults);
-    let mut random_duration = |span: Span| Duration::from_millis(rng.between(span.low, span.high));
+    let mut random_duration =
+        |span: RandomRange| Duration::from_millis(rng.between(span.low, span.high));
     let (at, duration) = (
         random_duration(fault.when.at_ms),
         fault.when.for_ms.map(&mut random_duration),

@@ -9,7 +9,7 @@ use std::time::Duration;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::sleep;
 
-/// Interval at which `Interrupt::wait` polls the flag.
+/// Interval at which `InterruptFlag::wait` polls the flag.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Exit code that shells report for a program ended by Ctrl-C.
@@ -17,12 +17,12 @@ const EXIT_INTERRUPTED: i32 = 130;
 
 /// Shared flag that is set when Ctrl-C or SIGTERM is received.
 #[derive(Clone, Default)]
-pub(crate) struct Interrupt(Arc<AtomicBool>);
+pub(crate) struct InterruptFlag(Arc<AtomicBool>);
 
-impl Interrupt {
+impl InterruptFlag {
     /// Starts listening for Ctrl-C and SIGTERM.
-    pub(crate) fn listen() -> Interrupt {
-        let interrupt = Interrupt::default();
+    pub(crate) fn listen() -> InterruptFlag {
+        let interrupt = InterruptFlag::default();
         let received = Arc::clone(&interrupt.0);
         tokio::spawn(async move {
             while next_signal().await.is_ok() {

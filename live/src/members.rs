@@ -29,7 +29,7 @@ const RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// A member's URL from `--endpoints`, and the `host:port` address in it.
 #[derive(Clone, Debug)]
-pub(crate) struct Endpoint {
+pub(crate) struct MemberEndpoint {
     pub(crate) url: String,
     pub(crate) address: String,
 }
@@ -45,7 +45,7 @@ struct LeaderInfo {
 
 /// Client that sends requests to the cluster's members as root.
 pub(crate) struct AdminClient {
-    endpoints: Vec<Endpoint>,
+    endpoints: Vec<MemberEndpoint>,
     pub(crate) channels: Vec<Channel>,
     tls: Option<ClientTls>,
     password: String,
@@ -61,7 +61,7 @@ fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 impl AdminClient {
     /// Creates the client without sending any request.
     pub(crate) fn new(
-        endpoints: Vec<Endpoint>,
+        endpoints: Vec<MemberEndpoint>,
         tls: Option<ClientTls>,
         password: String,
     ) -> AdminClient {
@@ -266,7 +266,7 @@ impl AdminClient {
     }
 }
 
-fn open_channel(endpoint: &Endpoint, tls: Option<ClientTls>) -> Channel {
+fn open_channel(endpoint: &MemberEndpoint, tls: Option<ClientTls>) -> Channel {
     let options = ChannelOptions {
         connect_timeout: CONNECT_TIMEOUT,
         // etcd treats frequent pings as abuse. A client that times out reconnects instead.

@@ -8,7 +8,7 @@ pub(crate) const ROOT: &str = "root";
 
 /// The prefixes that separate one test plan's keys, users and roles from other data in the cluster.
 #[derive(Clone, Debug)]
-pub(crate) struct Namespace {
+pub(crate) struct PlanNamespace {
     /// Prefix of every key. Ends with `/`.
     key_prefix: String,
     /// Prefix of every user and role name.
@@ -18,18 +18,18 @@ pub(crate) struct Namespace {
 /// Prefix that starts every key, user name and role name that `gatehouse-live` creates, apart from `root`.
 pub(crate) const RUN_PREFIX: &str = "gatehouse-live/";
 
-impl Namespace {
+impl PlanNamespace {
     /// Returns the namespace that covers the data of every plan that `gatehouse-live` has ever run.
-    pub(crate) fn all_runs() -> Namespace {
-        Namespace {
+    pub(crate) fn all_runs() -> PlanNamespace {
+        PlanNamespace {
             key_prefix: RUN_PREFIX.to_owned(),
             name_prefix: RUN_PREFIX.to_owned(),
         }
     }
 
     /// Returns the namespace of one plan, with `name` as its prefix.
-    pub(crate) fn new(name: &str) -> Namespace {
-        Namespace {
+    pub(crate) fn new(name: &str) -> PlanNamespace {
+        PlanNamespace {
             key_prefix: format!("{name}/"),
             name_prefix: format!("{name}:"),
         }
@@ -174,8 +174,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn plan_sees_only_keys_and_names_in_its_namespace() {
-        let names = Namespace::new("live/x/1");
+    fn plan_requests_are_confined_to_prefixed_keys_users_and_roles() {
+        let names = PlanNamespace::new("live/x/1");
         let everything = |key: &str| Op::Delete {
             key: key.into(),
             range_end: "\0".into(),
@@ -199,8 +199,8 @@ mod tests {
     }
 
     #[test]
-    fn prefixes_are_stripped_from_replies() {
-        let names = Namespace::new("live/x/1");
+    fn namespace_prefixes_are_stripped_from_replies() {
+        let names = PlanNamespace::new("live/x/1");
         let grant = Grant {
             kind: gatehouse_judge::record::GrantKind::Read,
             key: "b".into(),

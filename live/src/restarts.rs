@@ -89,7 +89,7 @@ mod tests {
     use gatehouse_judge::record::Op;
 
     #[test]
-    fn local_reads_count_again_once_restarted_member_has_caught_up() {
+    fn serializable_reads_are_discarded_until_restarted_member_catches_up() {
         let get = |serializable| Op::Get {
             key: "a".into(),
             range_end: "".into(),
@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn discarding_all_outcomes_makes_them_unknown() {
+    fn discard_all_outcomes_sets_call_outcomes_to_unknown() {
         let outcome = Outcome::Ok(Box::default());
         let response = What::Return { call: 1, outcome };
         let mut events = [Event {

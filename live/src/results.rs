@@ -15,7 +15,7 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 /// Refresh interval of the progress line on a terminal.
-const TICK: Duration = Duration::from_millis(200);
+const PROGRESS_REFRESH_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Result of one plan in the JSON output.
 #[derive(Serialize)]
@@ -56,7 +56,7 @@ impl SessionResults {
         progress.set_style(
             ProgressStyle::with_template("{spinner} {msg}").expect("the template is valid"),
         );
-        progress.enable_steady_tick(TICK);
+        progress.enable_steady_tick(PROGRESS_REFRESH_INTERVAL);
         Ok(SessionResults {
             format,
             directory: directory.to_owned(),

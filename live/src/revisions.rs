@@ -150,7 +150,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn revisions_of_other_writers_are_skipped() {
+    fn revision_mapping_skips_writes_by_clients_outside_the_plan() {
         let revisions = RevisionMap {
             base: 100,
             foreign: vec![102, 103, 106],

@@ -3,11 +3,11 @@
 use crate::admin::InitialAuthState;
 use crate::error::LiveError;
 use crate::faults::{FaultCommands, inject};
-use crate::interrupt::Interrupt;
+use crate::interrupt::InterruptFlag;
 use crate::members::{AdminClient, RETRY_TIMEOUT};
-use crate::namespace::Namespace;
+use crate::namespace::PlanNamespace;
 use crate::restarts;
-use crate::site::LiveSite;
+use crate::site::LiveEnvironment;
 use gatehouse_clients::client::{self, SetupFailure};
 use gatehouse_clients::environment::ClientEnvironment;
 use gatehouse_clients::plan::Plan;
@@ -49,7 +49,7 @@ pub(crate) struct PlanRunner {
     pub(crate) members: Arc<AdminClient>,
     pub(crate) initial: InitialAuthState,
     pub(crate) commands: FaultCommands,
-    pub(crate) interrupt: Interrupt,
+    pub(crate) interrupt: InterruptFlag,
 }
 
 impl PlanRunner {
@@ -59,12 +59,12 @@ impl PlanRunner {
         &self,
         plan: Arc<Plan>,
         seed: u64,
-        names: Namespace,
+        names: PlanNamespace,
     ) -> Result<PlanResult, LiveError> {
         let start = Instant::now();
         let (members, initial) = (Arc::clone(&self.members), &self.initial);
         let base = self.prepare(&names).await?;
-        let site = LiveSite::new(
+        let site = LiveEnvironment::new(
             (Arc::clone(&plan), seed),
             Arc::clone(&members),
             names.clone(),
@@ -125,7 +125,7 @@ impl PlanRunner {
 
     /// Brings the cluster into the state that plans expect at their start, and returns the cluster's revision. On
     /// failure, restores the original authentication setting.
-    async fn prepare(&self, names: &Namespace) -> Result<i64, LiveError> {
+    async fn prepare(&self, names: &PlanNamespace) -> Result<i64, LiveError> {
         let prepared = async {
             self.members
                 .disable_auth_unless_shared(&self.initial)
@@ -141,7 +141,7 @@ impl PlanRunner {
     }
 
     /// Removes a plan's data. On failure, tells the user how to clean up manually.
-    async fn clean(&self, names: &Namespace) -> Result<(), LiveError> {
+    async fn clean(&self, names: &PlanNamespace) -> Result<(), LiveError> {
         let cleaned = self.members.clean(&self.initial, names).await;
         if cleaned.is_err() {
             let initial_state = if self.initial.is_auth_enabled {
@@ -184,7 +184,7 @@ impl PlanRunner {
 
     /// Runs the plan's set-up, clients and faults. Returns a failure that is evident without the checker, such as a
     /// timeout or a member that is down.
-    async fn execute(&self, live: &Arc<LiveSite>) -> Result<Option<RunFailure>, LiveError> {
+    async fn execute(&self, live: &Arc<LiveEnvironment>) -> Result<Option<RunFailure>, LiveError> {
         let site = || Arc::clone(live) as Arc<dyn ClientEnvironment>;
         let plan = live.plan();
         match client::set_up(site()).await {

@@ -4,13 +4,13 @@ use crate::admin::InitialAuthState;
 use crate::args::Args;
 use crate::error::LiveError;
 use crate::faults::{FaultCommands, unsupported_faults};
-use crate::interrupt::Interrupt;
-use crate::namespace::{Namespace, ROOT, RUN_PREFIX};
+use crate::interrupt::InterruptFlag;
+use crate::namespace::{PlanNamespace, ROOT, RUN_PREFIX};
 use crate::results::SessionResults;
 use crate::runner::PlanRunner;
 use gatehouse::platform::random_u64;
 use gatehouse_clients::fuzz::{for_real_members, live_plan};
-use gatehouse_clients::plan::{Plan, Step, scenarios};
+use gatehouse_clients::plan::{Plan, PlanStep, scenarios};
 use gatehouse_judge::record::Op;
 use gatehouse_judge::verdict::VerdictKind;
 use std::path::PathBuf;
@@ -28,7 +28,7 @@ pub(crate) async fn run(args: &Args) -> Result<SessionResults, LiveError> {
     let (files, commands) = args.scenarios_and_commands();
     let source = load_plans(files, &commands)?;
     let members = Arc::new(args.members()?);
-    let interrupt = Interrupt::listen();
+    let interrupt = InterruptFlag::listen();
     let mut results = SessionResults::new(args.format, &args.report)?;
     let initial = tokio::select! {
         biased;
@@ -39,7 +39,7 @@ pub(crate) async fn run(args: &Args) -> Result<SessionResults, LiveError> {
         initial = members.read_auth_state() => initial?,
     };
     if args.clean {
-        members.clean(&initial, &Namespace::all_runs()).await?;
+        members.clean(&initial, &PlanNamespace::all_runs()).await?;
         return Ok(results);
     }
     ensure_cluster_is_usable(&initial, args.beside_others)?;
@@ -80,7 +80,7 @@ pub(crate) async fn run(args: &Args) -> Result<SessionResults, LiveError> {
             break;
         }
         results.begin(&plan.name, seed);
-        let names = Namespace::new(&format!("{run}/{seed}"));
+        let names = PlanNamespace::new(&format!("{run}/{seed}"));
         let result = match runner.run_plan(Arc::clone(&plan), seed, names).await {
             // A member that never served is a wrong endpoint. A member that stops after the first plan is a finding.
             Err(failure @ LiveError::Cluster(_)) if number > 0 => {
@@ -190,7 +190,7 @@ fn add_auth_setup(plan: &mut Plan) {
     if !has(|op| *op == Op::AuthEnable {}) {
         missing.push(Op::AuthEnable {});
     }
-    plan.setup.extend(missing.into_iter().map(Step::plain));
+    plan.setup.extend(missing.into_iter().map(PlanStep::plain));
 }
 
 fn disables_auth(plan: &Plan) -> bool {

@@ -1,11 +1,11 @@
 //! Implements [`ClientEnvironment`], the clients' interface to the cluster, for a real cluster.
 
 use crate::members::AdminClient;
-use crate::namespace::{Namespace, ROOT};
+use crate::namespace::{PlanNamespace, ROOT};
 use crate::revisions;
 use gatehouse::platform::{Channel, random_bytes};
 use gatehouse_clients::environment::ClientEnvironment;
-use gatehouse_clients::labels::Labels;
+use gatehouse_clients::labels::StepLabels;
 use gatehouse_clients::plan::{ExternalJwt, MemberRole, MemberSelector as Chosen, Plan};
 use gatehouse_clients::rng::Rng;
 use gatehouse_judge::record::{AuthStatus, Event, Op, Reply, Signed, What};
@@ -25,12 +25,12 @@ pub(crate) struct RecordedEvents {
 }
 
 /// The [`ClientEnvironment`] through which one plan's clients use a real cluster.
-pub(crate) struct LiveSite {
+pub(crate) struct LiveEnvironment {
     plan: Arc<Plan>,
     seed: u64,
-    labels: Labels,
+    labels: StepLabels,
     members: Arc<AdminClient>,
-    names: Namespace,
+    names: PlanNamespace,
     /// The cluster's revision before the plan's first step.
     base: i64,
     /// Whether the cluster already had a root user before the plan.
@@ -42,20 +42,20 @@ pub(crate) struct LiveSite {
     recorded: Mutex<RecordedEvents>,
 }
 
-impl LiveSite {
+impl LiveEnvironment {
     pub(crate) fn new(
         (plan, seed): (Arc<Plan>, u64),
         members: Arc<AdminClient>,
-        names: Namespace,
+        names: PlanNamespace,
         (base, has_root): (i64, bool),
-    ) -> LiveSite {
+    ) -> LiveEnvironment {
         let root_password_id = plan.setup.iter().find_map(|step| match &step.op {
             Op::UserAdd { user, password } if user == ROOT => Some(password.to_string()),
             _ => None,
         });
         let passwords = root_password_id.map(|id| (id, members.password().to_owned()));
-        LiveSite {
-            labels: Labels::new(&plan),
+        LiveEnvironment {
+            labels: StepLabels::new(&plan),
             plan,
             seed,
             members,
@@ -112,7 +112,7 @@ impl LiveSite {
     }
 }
 
-impl ClientEnvironment for LiveSite {
+impl ClientEnvironment for LiveEnvironment {
     fn plan(&self) -> &Arc<Plan> {
         &self.plan
     }
@@ -121,7 +121,7 @@ impl ClientEnvironment for LiveSite {
         self.seed
     }
 
-    fn labels(&self) -> &Labels {
+    fn labels(&self) -> &StepLabels {
         &self.labels
     }
 

@@ -8,7 +8,7 @@
 
 use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_sim::plan::{Plan, scenarios};
-use gatehouse_sim::run::{Options, RunSpec, run, run_all};
+use gatehouse_sim::run::{RunOptions, RunSpec, run, run_all};
 use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Instant;
@@ -27,7 +27,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         let spec_for_seed = |seed| RunSpec {
             plan: Arc::clone(&scenario.plan),
             seed,
-            options: Options::default(),
+            options: RunOptions::default(),
         };
         let work: Vec<RunSpec> = (1..=SEEDS).map(spec_for_seed).collect();
         let start = Instant::now();
@@ -44,7 +44,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     }
     let idle = Arc::new(idle_plan()?);
     let start = Instant::now();
-    let run = run(&idle, 1, &Options::default());
+    let run = run(&idle, 1, &RunOptions::default());
     let rate = run.virtual_time.as_secs_f64() / start.elapsed().as_secs_f64();
     println!(
         "idle cluster of three, {:.0} virtual seconds: {rate:.0} times real time",

@@ -11,6 +11,10 @@
 pub(crate) mod run {
     #[deprecated(note = "renamed to `RunSpec`")]
     pub type Work = crate::run::RunSpec;
+    #[deprecated(note = "renamed to `RunOptions`")]
+    pub type Options = crate::run::RunOptions;
+    #[deprecated(note = "renamed to `FinishedRun`")]
+    pub type Run = crate::run::FinishedRun;
 }
 
 pub(crate) mod shrink {

@@ -8,7 +8,7 @@ use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_judge::verdict_of;
 use gatehouse_sim::fuzz::live_plan;
 use gatehouse_sim::plan::scenarios;
-use gatehouse_sim::run::{Options, Run, run};
+use gatehouse_sim::run::{FinishedRun, RunOptions, run};
 use std::sync::Arc;
 
 const LIVE_PLANS: u64 = 40;
@@ -17,13 +17,13 @@ const LIVE_PLANS: u64 = 40;
 /// includes its description of the state before the violation.
 const EXPLANATION_LINES_MAX: usize = 32;
 
-fn run_scenario(name: &str, seed: u64, bug: Option<&str>, brief: bool) -> Run {
+fn run_scenario(name: &str, seed: u64, bug: Option<&str>, brief: bool) -> FinishedRun {
     let scenario = scenarios::named(name).unwrap();
-    let options = Options {
+    let options = RunOptions {
         bug: bug.map(|slug| Bug::named(slug)[0]),
         general: true,
         brief,
-        ..Options::default()
+        ..RunOptions::default()
     };
     run(&scenario.plan, seed, &options)
 }
@@ -44,7 +44,7 @@ fn without_member_events(mut history: History) -> History {
 }
 
 #[test]
-fn correct_runs_pass_the_client_only_check() {
+fn correct_runs_pass_when_checked_from_client_calls_alone() {
     for name in ["single-member", "login-vs-change-password", "stolen-token"] {
         for seed in 1..=3 {
             let verdict = verdict_of(&client_only_history(name, seed, None));
@@ -57,11 +57,11 @@ fn correct_runs_pass_the_client_only_check() {
 /// plans generated for real clusters and checks them in the same way. No verdict may be a violation, and at least 90 %
 /// must be "ok".
 #[test]
-fn generated_live_plans_mostly_pass_the_client_only_check() {
-    let options = Options {
+fn plans_for_real_clusters_mostly_pass_when_checked_from_client_calls_alone() {
+    let options = RunOptions {
         general: true,
         brief: true,
-        ..Options::default()
+        ..RunOptions::default()
     };
     let mut passed = 0;
     for seed in 1..=LIVE_PLANS {
@@ -76,7 +76,7 @@ fn generated_live_plans_mostly_pass_the_client_only_check() {
 }
 
 #[test]
-fn planted_bugs_are_detected_in_client_only_histories() {
+fn planted_bugs_are_detected_from_client_calls_alone() {
     for (name, bug) in [
         ("login-vs-change-password", "authn-changepw-toctou/a"),
         ("login-vs-change-password", "authn-changepw-toctou/c"),
@@ -109,7 +109,7 @@ fn planted_bugs_are_detected_in_client_only_histories() {
 
 /// The responses of the calls in a counterexample are enough to show the violation, and each of them is needed.
 #[test]
-fn counterexamples_are_sufficient_and_minimal() {
+fn counterexample_keeps_only_the_responses_needed_to_show_the_violation() {
     let minimal = std::thread::scope(|scope| {
         // Seed 1 is skipped, because the search takes half a minute on it for the last bug in the list.
         let threads = (2..=4).map(|seed| scope.spawn(move || count_minimal_counterexamples(seed)));

@@ -7,7 +7,7 @@
 use gatehouse_judge::record::{MessageEnd, Messages, What};
 use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_sim::plan::Plan;
-use gatehouse_sim::run::{Options, Run, run};
+use gatehouse_sim::run::{FinishedRun, RunOptions, run};
 use std::sync::Arc;
 
 /// Base plan: three members, auth disabled, and one client that writes.
@@ -20,25 +20,25 @@ member = [1, 2, 3]
 steps = [{ do = "put", key = "k", value = "v", after_ms = [50, 150], repeat = 20, timeout_ms = 500 }]
 "#;
 
-fn run_plan(text: &str, general: bool) -> Run {
+fn run_plan(text: &str, general: bool) -> FinishedRun {
     let plan: Plan = toml::from_str(text).unwrap();
     plan.check().unwrap();
     run(
         &Arc::new(plan),
         1,
-        &Options {
+        &RunOptions {
             general,
-            ..Options::default()
+            ..RunOptions::default()
         },
     )
 }
 
-fn verdict(run: &Run) -> (VerdictKind, Option<&str>) {
+fn verdict(run: &FinishedRun) -> (VerdictKind, Option<&str>) {
     (run.verdict.kind, run.verdict.property.as_deref())
 }
 
 #[test]
-fn run_that_reaches_its_expected_counts_is_ok() {
+fn run_that_reaches_its_minimum_call_counts_is_ok() {
     let run = run_plan(&format!("{BASE}[expect]\nallowed = 20\n"), false);
     assert_eq!(
         verdict(&run),
@@ -50,7 +50,7 @@ fn run_that_reaches_its_expected_counts_is_ok() {
 }
 
 #[test]
-fn run_below_its_expected_counts_is_undecided_even_in_general_mode() {
+fn run_below_minimum_call_counts_is_undecided_even_with_general_option() {
     for general in [false, true] {
         let run = run_plan(&format!("{BASE}[expect]\ndenied = 1\n"), general);
         assert_eq!(verdict(&run), (VerdictKind::Undecided, Some("coverage")));
@@ -65,7 +65,7 @@ fn run_below_its_expected_counts_is_undecided_even_in_general_mode() {
 }
 
 #[test]
-fn run_that_exceeds_its_time_limit_is_stuck() {
+fn verdict_is_stuck_if_the_run_exceeds_its_time_limit() {
     let run = run_plan(
         &BASE.replacen("name = \"small\"", "name = \"small\"\nlimit_ms = 2000", 1),
         false,
@@ -82,7 +82,7 @@ fn run_that_exceeds_its_time_limit_is_stuck() {
 }
 
 #[test]
-fn unmet_step_expectation_is_a_violation_except_in_general_mode() {
+fn unexpected_step_result_is_a_violation_unless_expectations_are_ignored() {
     let text = BASE.replacen("repeat = 20", "repeat = 20, expect = \"refused\"", 1);
     let run = run_plan(&text, false);
     assert_eq!(verdict(&run), (VerdictKind::Violation, Some("scenario")));
@@ -97,7 +97,7 @@ fn unmet_step_expectation_is_a_violation_except_in_general_mode() {
 }
 
 #[test]
-fn run_is_stuck_if_a_client_waits_longer_than_max_gap_ms() {
+fn verdict_is_stuck_if_a_client_waits_longer_than_the_scenario_allows() {
     let faulty = format!(
         "{}[expect]\nmax_gap_ms = 300\n[[fault]]\nkind = \"kill\"\nmember = \"leader\"\nat_ms = 300\nfor_ms = 3000\n",
         BASE.replacen("member = [1, 2, 3]", "member = [1, 2, 3]\nretry = true", 1)
@@ -113,7 +113,7 @@ fn run_is_stuck_if_a_client_waits_longer_than_max_gap_ms() {
 }
 
 #[test]
-fn run_with_a_rejected_setup_step_is_undecided() {
+fn verdict_is_undecided_if_the_cluster_rejects_a_setup_step() {
     let text = BASE.replacen(
         "name = \"small\"",
         "name = \"small\"\nsetup = [{ do = \"user-delete\", user = \"nobody\" }]",
@@ -236,7 +236,7 @@ at_ms = 0
 
 /// Returns every raft message of a run as its send time, its delivery outcome, and the group of identical messages in
 /// which the history stores it.
-fn messages(run: &Run) -> Vec<(u64, &MessageEnd, &Messages)> {
+fn messages(run: &FinishedRun) -> Vec<(u64, &MessageEnd, &Messages)> {
     let events = run.history.events.iter();
     let groups = events.flat_map(|event| match &event.what {
         What::Messages { messages } => &messages[..],
@@ -310,18 +310,18 @@ fn lost_raft_message_is_recorded_with_the_reason_for_its_loss() {
 }
 
 #[test]
-fn recording_messages_keeps_the_trace_hash_and_adds_little_history_size() {
+fn recording_raft_messages_keeps_the_trace_hash_and_the_history_small() {
     let scenario = gatehouse_sim::plan::scenarios::named("new-enemy").unwrap();
     let [with, without] = [false, true].map(|brief| {
-        let options = Options {
+        let options = RunOptions {
             brief,
-            ..Options::default()
+            ..RunOptions::default()
         };
         run(&scenario.plan, 1, &options)
     });
     assert_eq!(with.trace_hash, without.trace_hash);
     assert!(messages(&without).is_empty());
-    let bytes = |run: &Run| serde_json::to_vec(&run.history).unwrap().len();
+    let bytes = |run: &FinishedRun| serde_json::to_vec(&run.history).unwrap().len();
     let (with, without) = (bytes(&with), bytes(&without));
     assert!(
         with < without + without / 2,
@@ -341,13 +341,13 @@ fn history_records_whether_the_run_completed_or_got_stuck() {
 }
 
 #[test]
-fn explanation_mentions_a_call_named_in_the_verdict() {
+fn violation_explanation_mentions_a_call_that_the_verdict_refers_to() {
     let scenario = gatehouse_sim::plan::scenarios::named("stolen-token").unwrap();
-    let options = Options {
+    let options = RunOptions {
         bug: gatehouse::planted::Bug::named("credential-change-keeps-tokens/a")
             .first()
             .copied(),
-        ..Options::default()
+        ..RunOptions::default()
     };
     let found = run(&scenario.plan, 1, &options).verdict;
     let mut lines = found.explanation.iter();
@@ -367,7 +367,7 @@ fn explanation_mentions_a_call_named_in_the_verdict() {
 }
 
 #[test]
-fn liveness_check_blocked_by_the_token_limit_is_undecided() {
+fn verdict_is_undecided_if_token_limit_blocks_the_liveness_check_login() {
     let plan = r#"
 version = 1
 name = "full"

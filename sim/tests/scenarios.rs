@@ -8,9 +8,9 @@ use gatehouse::planted::Bug;
 use gatehouse_judge::history_file::save_history;
 use gatehouse_judge::record::What;
 use gatehouse_judge::verdict::VerdictKind;
-use gatehouse_sim::plan::ShownBug;
+use gatehouse_sim::plan::ExpectedBug;
 use gatehouse_sim::plan::scenarios::{self, Scenario};
-use gatehouse_sim::run::{Options, PASSWORD_MARKER, Run, log_lines, run};
+use gatehouse_sim::run::{FinishedRun, PASSWORD_MARKER, RunOptions, log_lines, run};
 use libtest_mimic::{Arguments, Failed, Trial};
 use std::io::{self, Write};
 use std::process::ExitCode;
@@ -56,7 +56,7 @@ fn first_seed(scenario: &Scenario) -> Result<u64, Failed> {
         .ok_or("the scenario pins no seed")?)
 }
 
-fn describe_verdict(run: &Run) -> String {
+fn describe_verdict(run: &FinishedRun) -> String {
     format!(
         "{:?} {:?}: {}",
         run.verdict.kind, run.verdict.property, run.verdict.sentence
@@ -71,7 +71,7 @@ fn pinned_seed_tests(scenario: &Scenario) -> impl Iterator<Item = Trial> {
         Trial::test(
             test_name("passes", scenario, &format!("seed_{seed}")),
             move || {
-                let run = run(&plan, seed, &Options::default());
+                let run = run(&plan, seed, &RunOptions::default());
                 match run.verdict.kind {
                     VerdictKind::Ok => Ok(()),
                     _ => Err(describe_verdict(&run).into()),
@@ -84,7 +84,7 @@ fn pinned_seed_tests(scenario: &Scenario) -> impl Iterator<Item = Trial> {
 /// Returns the tests for the planted bugs that the scenario lists. Each bug must be detected on the scenario's first
 /// seed, both with and without the scenario's own expectations.
 fn bug_detection_tests(scenario: &Scenario) -> impl Iterator<Item = Trial> {
-    let bugs_of = |shown: &ShownBug| {
+    let bugs_of = |shown: &ExpectedBug| {
         let by = shown.by.clone();
         Bug::named(&shown.bug)
             .into_iter()
@@ -101,12 +101,12 @@ fn bug_detection_tests(scenario: &Scenario) -> impl Iterator<Item = Trial> {
                 let run = run(
                     &scenario.plan,
                     seed,
-                    &Options {
+                    &RunOptions {
                         bug: Some(bug),
                         general,
                         // The linearizability search is the slowest part, so only one of the two variants runs it.
                         brief: general,
-                        ..Options::default()
+                        ..RunOptions::default()
                     },
                 );
                 let property = run.verdict.property.as_deref().unwrap_or_default();
@@ -132,7 +132,7 @@ fn bug_detection_tests(scenario: &Scenario) -> impl Iterator<Item = Trial> {
 }
 
 /// Returns the name of the client that made the call with this number.
-fn caller(run: &Run, number: u64) -> Option<&str> {
+fn caller(run: &FinishedRun, number: u64) -> Option<&str> {
     run.history
         .events
         .iter()
@@ -148,14 +148,14 @@ fn determinism_test(scenario: &Scenario) -> Trial {
     let scenario = scenario.clone();
     Trial::test(test_name("repeats", &scenario, "same_hash"), move || {
         let seed = first_seed(&scenario)?;
-        let hash = |seed, options: &Options| run(&scenario.plan, seed, options).trace_hash;
-        let quiet = Options {
+        let hash = |seed, options: &RunOptions| run(&scenario.plan, seed, options).trace_hash;
+        let quiet = RunOptions {
             brief: true,
-            ..Options::default()
+            ..RunOptions::default()
         };
-        let logged = Options {
+        let logged = RunOptions {
             log: Some(log_lines::to("trace", io::sink)),
-            ..Options::default()
+            ..RunOptions::default()
         };
         let first = hash(seed, &quiet);
         let other = hash(seed + 1, &quiet);
@@ -183,9 +183,9 @@ fn password_leak_test(scenario: &Scenario) -> Trial {
             let log = log_lines::to("warn,gatehouse=trace,gatehouse_sim=trace", move || {
                 written.clone()
             });
-            let options = Options {
+            let options = RunOptions {
                 log: Some(log),
-                ..Options::default()
+                ..RunOptions::default()
             };
             let run = run(&scenario.plan, first_seed(&scenario)?, &options);
             let directory = tempfile::tempdir().map_err(|error| error.to_string())?;

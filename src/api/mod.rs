@@ -9,10 +9,10 @@ mod service;
 mod tests;
 
 use crate::node::Node;
-use crate::platform::{Traffic, WatchedValue};
+use crate::platform::{TrafficCounters, WatchedValue};
 use crate::state::v2::V2Auth;
 use axum::Router;
-pub(crate) use http::BrowserRules;
+pub(crate) use http::BrowserAccessRules;
 pub(crate) use http::waiting::waiting_router;
 pub(crate) use service::CredentialVerifiers;
 use std::sync::Arc;
@@ -21,7 +21,7 @@ use std::sync::Arc;
 pub(crate) struct ApiOptions {
     /// Whether the JSON gateway (`/v3/`) is enabled.
     pub(crate) gateway: bool,
-    pub(crate) browsers: BrowserRules,
+    pub(crate) browsers: BrowserAccessRules,
     /// Whether the metrics include histograms of call durations.
     pub(crate) record_call_durations: bool,
     /// Whether the gRPC health service reports `NOT_SERVING` during defragmentation.
@@ -39,9 +39,9 @@ pub(crate) struct ApiRouters {
     /// Router for the monitoring endpoints: metrics and health checks.
     pub(crate) monitoring: Router,
     /// Byte counters for the connections of gRPC clients.
-    pub(crate) traffic: Arc<Traffic>,
+    pub(crate) traffic: Arc<TrafficCounters>,
     http: Router,
-    rules: Arc<BrowserRules>,
+    rules: Arc<BrowserAccessRules>,
 }
 
 impl ApiRouters {
@@ -51,7 +51,7 @@ impl ApiRouters {
         credentials: CredentialVerifiers,
         options: ApiOptions,
     ) -> ApiRouters {
-        let traffic = Arc::<Traffic>::default();
+        let traffic = Arc::<TrafficCounters>::default();
         let monitoring_options = service::MonitoringOptions {
             record_call_durations: options.record_call_durations,
             traffic: Arc::clone(&traffic),

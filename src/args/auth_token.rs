@@ -11,7 +11,7 @@ const DEFAULT_JWT_TTL: Duration = Duration::from_secs(300);
 
 /// Value of `--auth-token`: the kind of token that logins return.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum AuthToken {
+pub(crate) enum AuthTokenSetting {
     /// Simple tokens, as in etcd: random strings that every member can look up in the replicated state.
     Simple,
     /// Signed JSON Web Tokens.
@@ -27,14 +27,14 @@ pub(crate) struct JwtOptions {
     ttl: Option<Duration>,
 }
 
-impl FromStr for AuthToken {
+impl FromStr for AuthTokenSetting {
     type Err = String;
 
-    fn from_str(text: &str) -> Result<AuthToken, String> {
+    fn from_str(text: &str) -> Result<AuthTokenSetting, String> {
         let mut parts = text.split(',');
         match parts.next() {
-            Some("simple") if text == "simple" => Ok(AuthToken::Simple),
-            Some("jwt") => options(parts).map(AuthToken::Jwt),
+            Some("simple") if text == "simple" => Ok(AuthTokenSetting::Simple),
+            Some("jwt") => options(parts).map(AuthTokenSetting::Jwt),
             _ => {
                 Err("must be 'simple' or 'jwt,sign-method=…,priv-key=…,pub-key=…,ttl=…'".to_owned())
             }
@@ -102,8 +102,8 @@ mod tests {
             method: "RS256".to_owned(),
             ttl: Some(Duration::from_secs(5400)),
         };
-        assert_eq!(all.parse(), Ok(AuthToken::Jwt(expected)));
-        assert_eq!("simple".parse(), Ok(AuthToken::Simple));
+        assert_eq!(all.parse(), Ok(AuthTokenSetting::Jwt(expected)));
+        assert_eq!("simple".parse(), Ok(AuthTokenSetting::Simple));
     }
 
     #[test]
@@ -129,13 +129,13 @@ mod tests {
             ),
             ("jwt,sign-method=RS256,kid=7", "unknown option 'kid'"),
         ] {
-            let error = text.parse::<AuthToken>().unwrap_err();
+            let error = text.parse::<AuthTokenSetting>().unwrap_err();
             assert!(error.starts_with(expected), "{text}: {error}");
         }
-        let missing: AuthToken = "jwt,sign-method=RS256,priv-key=/nowhere/a.key"
+        let missing: AuthTokenSetting = "jwt,sign-method=RS256,priv-key=/nowhere/a.key"
             .parse()
             .unwrap();
-        let AuthToken::Jwt(options) = missing else {
+        let AuthTokenSetting::Jwt(options) = missing else {
             panic!()
         };
         assert!(

@@ -1,7 +1,7 @@
 //! Flags that identify a member and its initial cluster. The server and `restore` share them.
 
 use super::error::ArgsError;
-use super::url::{HttpUrl, NamedUrl, joined};
+use super::url::{HttpUrl, MemberNameAndUrl, joined};
 use gatehouse::config::{Member, cluster_id};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -39,7 +39,7 @@ pub(super) struct ClusterArgs {
         value_name = "MEMBERS",
         value_delimiter = ','
     )]
-    initial_cluster: Option<Vec<NamedUrl>>,
+    initial_cluster: Option<Vec<MemberNameAndUrl>>,
 
     /// Text that distinguishes this cluster from others with the same addresses.
     #[arg(
@@ -95,7 +95,7 @@ impl ClusterArgs {
         let mut own = self.initial_advertise_peer_urls.clone();
         own.sort_unstable();
         own.dedup();
-        let named = |url: &HttpUrl| NamedUrl {
+        let named = |url: &HttpUrl| MemberNameAndUrl {
             name: self.name.clone(),
             url: url.clone(),
         };
@@ -103,7 +103,7 @@ impl ClusterArgs {
         let listed = self.initial_cluster.clone().unwrap_or_else(alone);
         let bad = |reason: String| Err(ArgsError::new("initial-cluster", joined(&listed), reason));
         let mut members: BTreeMap<&str, Vec<HttpUrl>> = BTreeMap::new();
-        for (at, NamedUrl { name, url }) in listed.iter().enumerate() {
+        for (at, MemberNameAndUrl { name, url }) in listed.iter().enumerate() {
             if listed[..at].iter().any(|other| other.url == *url) {
                 return bad(format!("the URL {url} appears twice"));
             }

@@ -21,7 +21,7 @@ pub(super) struct CorruptionCheckArgs {
 
 impl CorruptionCheckArgs {
     /// Returns the schedule of corruption checks that the flags select.
-    pub(super) fn comparisons(&self) -> CorruptionCheckConfig {
+    pub(super) fn check_config(&self) -> CorruptionCheckConfig {
         CorruptionCheckConfig {
             at_start: self.initial_corrupt_check,
             every: self.corrupt_check_time.unwrap_or(COMPARISONS.every),

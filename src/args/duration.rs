@@ -102,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn invalid_and_overlong_durations_are_rejected() {
+    fn malformed_and_overflowing_durations_are_rejected() {
         let form = "must be a duration such as 1h30m, 1.5h or 300ms";
         for (text, reason) in [
             ("", form),

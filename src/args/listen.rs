@@ -62,7 +62,8 @@ impl ListenArgs {
         let clients = self.listen_client_urls.as_deref().unwrap_or_default();
         let advertised = self.advertise_client_urls.as_deref().unwrap_or_default();
         let clients_use_tls = clients.iter().any(|url| url.secure);
-        let tls_clients = tls.clients(clients_use_tls, &[clients, advertised].concat())?;
+        let tls_clients =
+            tls.client_certificate_source(clients_use_tls, &[clients, advertised].concat())?;
         let peer_urls: Vec<HttpUrl> = cluster.peer_urls().cloned().collect();
         let peers_use_tls = require_same_scheme("initial-advertise-peer-urls", &peer_urls)?;
         let peers = &self.listen_peer_urls;
@@ -71,7 +72,7 @@ impl ListenArgs {
                 "at least one URL must have the same scheme as --initial-advertise-peer-urls";
             return Err(ArgsError::new("listen-peer-urls", joined(peers), reason));
         }
-        let tls_peers = tls.peers(peers.iter().any(|url| url.secure), peers)?;
+        let tls_peers = tls.peer_certificate_source(peers.iter().any(|url| url.secure), peers)?;
         Ok(MemberEndpoints {
             clients: self.clients()?,
             peers: split_by_scheme("listen-peer-urls", peers)?,

@@ -29,7 +29,7 @@ pub(super) struct LogArgs {
         value_name = "LEVELS",
         value_delimiter = ','
     )]
-    log_package_levels: Vec<PackageLevel>,
+    log_package_levels: Vec<PackageLogLevel>,
 
     /// Where the log goes, comma-separated: `stderr`, `stdout`, or files, which are appended to; `default` is standard error.
     #[arg(
@@ -47,7 +47,7 @@ pub(super) struct LogArgs {
 
     /// Log format, given as the name of one of etcd's logging libraries: `zap` means json, `capnslog` means console.
     #[arg(long, env = "ETCD_LOGGER", default_value = "capnslog")]
-    logger: Logger,
+    logger: EtcdLoggerName,
 }
 
 /// Minimum severity of the messages that are logged.
@@ -73,7 +73,7 @@ pub(crate) enum LogFormat {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-enum Logger {
+enum EtcdLoggerName {
     Zap,
     Capnslog,
 }
@@ -91,7 +91,7 @@ pub(crate) enum LogOutput {
 
 /// One item of `--log-package-levels`: the log level for one of etcd's package names.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct PackageLevel {
+struct PackageLogLevel {
     /// The module path that corresponds to etcd's package, or `None` if there is no counterpart.
     target: Option<&'static str>,
     level: LogLevel,
@@ -135,8 +135,8 @@ impl LogArgs {
         outputs.dedup();
         let levels = self.log_package_levels.iter();
         let by_logger = match self.logger {
-            Logger::Zap => LogFormat::Json,
-            Logger::Capnslog => LogFormat::Console,
+            EtcdLoggerName::Zap => LogFormat::Json,
+            EtcdLoggerName::Capnslog => LogFormat::Console,
         };
         LogSettings {
             level: if self.debug {
@@ -166,15 +166,15 @@ impl FromStr for LogOutput {
     }
 }
 
-impl FromStr for PackageLevel {
+impl FromStr for PackageLogLevel {
     type Err = String;
 
-    fn from_str(text: &str) -> Result<PackageLevel, String> {
+    fn from_str(text: &str) -> Result<PackageLogLevel, String> {
         let (package, level) = text.split_once('=').ok_or("must be PACKAGE=LEVEL")?;
         let level = LogLevel::from_str(level.trim(), true)?;
         let known = PACKAGES.iter().find(|(known, _)| *known == package.trim());
         let target = known.map(|(_, target)| *target);
-        Ok(PackageLevel { target, level })
+        Ok(PackageLogLevel { target, level })
     }
 }
 
@@ -239,7 +239,7 @@ mod tests {
     }
 
     #[test]
-    fn log_format_defaults_to_that_of_the_logger_flag() {
+    fn log_format_default_depends_on_logger_flag() {
         for (line, format) in [
             ("", LogFormat::Console),
             ("--logger=zap", LogFormat::Json),

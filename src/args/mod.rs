@@ -20,7 +20,7 @@ mod tls;
 mod url;
 pub(crate) mod usage;
 
-pub(crate) use auth_token::AuthToken;
+pub(crate) use auth_token::AuthTokenSetting;
 use clap::builder::RangedU64ValueParser;
 use clap::{Parser, ValueEnum};
 use clients::ClientArgs;
@@ -91,7 +91,7 @@ pub(crate) struct Args {
 
     /// `new` for a new cluster, `existing` for a member that was added to a running one.
     #[arg(long, env = "ETCD_INITIAL_CLUSTER_STATE", default_value = "new")]
-    initial_cluster_state: ClusterState,
+    initial_cluster_state: InitialClusterState,
 
     /// Kind of token that logins return: `simple`, or `jwt,sign-method=METHOD,priv-key=FILE,pub-key=FILE,ttl=5m` for
     /// JWTs. A member without the private key verifies tokens but issues none.
@@ -101,7 +101,7 @@ pub(crate) struct Args {
         default_value = "simple",
         value_name = "KIND"
     )]
-    auth_token: AuthToken,
+    auth_token: AuthTokenSetting,
 
     /// Lifetime of a simple token after its last use, in seconds.
     #[arg(long, env = "ETCD_AUTH_TOKEN_TTL", value_name = "SECONDS", default_value_t = TOKEN_TTL.as_secs(),
@@ -169,7 +169,7 @@ pub(crate) struct Args {
     /// Point at which the permission for a watch is checked: at every auth change, which ends watches that are no
     /// longer allowed, or only when the watch is created, as in etcd.
     #[arg(long, env = "ETCD_WATCH_AUTH", default_value = "changes")]
-    watch_auth: WatchAuth,
+    watch_auth: WatchAuthMode,
 
     /// Interval between progress notifications for an idle watch that requested them; a number without a unit means
     /// milliseconds.
@@ -204,7 +204,7 @@ struct PreprocessedArgs {
 
 /// Value of `--initial-cluster-state`: whether the member starts a new cluster or joins an existing one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-enum ClusterState {
+enum InitialClusterState {
     /// Start a new cluster, or restart one of its members.
     New,
     /// Join a cluster that is already running.
@@ -213,7 +213,7 @@ enum ClusterState {
 
 /// Value of `--watch-auth`: the points at which the permission for a watch is checked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-enum WatchAuth {
+enum WatchAuthMode {
     /// Check the permission at every auth change.
     Changes,
     /// Check the permission only when the watch is created.
@@ -227,7 +227,7 @@ pub(crate) struct ServerSettings {
     pub(crate) config: Config,
     pub(crate) extras: ExtraConfig,
     /// Kind of token that logins return.
-    pub(crate) auth_token: AuthToken,
+    pub(crate) auth_token: AuthTokenSetting,
     /// Certificates for client and for peer connections, in that order. Each is `None` unless a URL uses `https://`.
     pub(crate) tls: [Option<CertificateSource>; 2],
     /// Certificate revocation lists for client and for peer connections, in that order.
@@ -270,8 +270,8 @@ impl Args {
         let clients_use_tls = clients.is_some();
         // A joining member learns both ids from the cluster.
         let (cluster_id, member_id) = match self.initial_cluster_state {
-            ClusterState::New => self.cluster.ids(&members),
-            ClusterState::Existing => (0, 0),
+            InitialClusterState::New => self.cluster.ids(&members),
+            InitialClusterState::Existing => (0, 0),
         };
         let (listen_client, listen_client_plain) = endpoints.clients;
         let (listen_peer, listen_peer_plain) = endpoints.peers;
@@ -292,7 +292,7 @@ impl Args {
             token_limits: TOKEN_LIMITS,
             certificate_names: self.tls.client_cert_auth,
             watch: WatchRules {
-                rechecks: matches!(self.watch_auth, WatchAuth::Changes),
+                rechecks: matches!(self.watch_auth, WatchAuthMode::Changes),
                 progress: self.watch_progress_notify_interval,
             },
             max_txn_ops: self.max_txn_ops,
@@ -303,9 +303,9 @@ impl Args {
                 bytes => u64::try_from(bytes).unwrap_or(u64::MAX),
             },
             snapshot_part_bytes: SNAPSHOT_PART_BYTES,
-            comparisons: self.comparisons.comparisons(),
+            comparisons: self.comparisons.check_config(),
         };
-        let mut extras = self.extras()?;
+        let mut extras = self.extra_config()?;
         extras.http = self.http.rules(clients_use_tls)?;
         extras.listen_client_plain = listen_client_plain;
         extras.listen_peer_plain = listen_peer_plain;
@@ -325,7 +325,7 @@ impl Args {
 
     /// Builds the settings that are not part of [`Config`]: client connection limits, automatic compaction, monitoring
     /// and the emulated version. Listen addresses and HTTP options are not set here.
-    fn extras(&self) -> Result<ExtraConfig, ArgsError> {
+    fn extra_config(&self) -> Result<ExtraConfig, ArgsError> {
         let mut extras = ExtraConfig::default();
         extras.clients = self.clients.rules();
         extras.retention = self.compaction.retention()?;
@@ -335,7 +335,7 @@ impl Args {
     }
 
     fn joins(&self) -> bool {
-        self.initial_cluster_state == ClusterState::Existing
+        self.initial_cluster_state == InitialClusterState::Existing
     }
 }
 

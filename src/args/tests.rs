@@ -29,7 +29,7 @@ fn clap_definition_is_valid() {
 }
 
 #[test]
-fn defaults_match_etcd() {
+fn flag_defaults_match_etcd() {
     let settings = parse("").unwrap();
     let Config {
         members,
@@ -55,7 +55,7 @@ fn defaults_match_etcd() {
 }
 
 #[test]
-fn member_order_in_initial_cluster_does_not_affect_ids() {
+fn member_order_in_initial_cluster_does_not_affect_member_and_cluster_ids() {
     let one = parse(
         "--name=a --initial-advertise-peer-urls=http://h:1 --initial-cluster a=http://h:1,b=http://h:2",
     );
@@ -183,7 +183,7 @@ fn assert_errors(rows: &[(&str, &str)]) {
 }
 
 #[test]
-fn flag_error_names_flag_value_and_reason() {
+fn invalid_flag_error_reports_the_flag_its_value_and_the_reason() {
     assert_errors(&[
         (
             "--election-timeout 400",
@@ -291,7 +291,7 @@ fn ipv6_and_wildcard_listen_addresses_are_parsed() {
 
 #[test]
 fn snapshot_status_and_restore_subcommands_are_parsed() {
-    use commands::backup::{SnapshotCommand, StatusFormat};
+    use commands::backup::{SnapshotCommand, SnapshotStatusFormat};
     let parse = |line: &str| Args::try_parse_from(line.split(' ')).map(|args| args.command);
     let status = parse("gatehouse snapshot status a.db -w json").unwrap();
     let Some(ProgramCommand::Snapshot {
@@ -300,7 +300,10 @@ fn snapshot_status_and_restore_subcommands_are_parsed() {
     else {
         panic!("{status:?}");
     };
-    assert_eq!((file, write_out), ("a.db".into(), StatusFormat::Json));
+    assert_eq!(
+        (file, write_out),
+        ("a.db".into(), SnapshotStatusFormat::Json)
+    );
     let cluster = "--name=b --initial-advertise-peer-urls=http://h:2 --initial-cluster=a=http://h:1,b=http://h:2";
     let Some(ProgramCommand::Restore(args)) =
         parse(&format!("gatehouse restore a.db {cluster}")).unwrap()
@@ -323,7 +326,7 @@ fn snapshot_status_and_restore_subcommands_are_parsed() {
 
 #[test]
 fn mirror_flags_are_validated_and_passwords_hidden_from_debug() {
-    use commands::mirror::{ClientTlsFiles, ClusterConnection, MirrorSettings};
+    use commands::mirror::{ClientTlsFiles, MirrorClusterSettings, MirrorSettings};
     let settings = |flags: &str| {
         let line = format!("gatehouse mirror --from http://a:1,http://b:1 {flags}");
         match Args::try_parse_from(line.split(' ')).map(|args| args.command) {
@@ -344,7 +347,7 @@ fn mirror_flags_are_validated_and_passwords_hidden_from_debug() {
         overwrite,
         max_txn_ops,
     } = parsed;
-    let ClusterConnection {
+    let MirrorClusterSettings {
         members,
         login,
         tls: trust,

@@ -133,7 +133,7 @@ impl TlsArgs {
     ///
     /// # Errors
     /// Returns an error if a required flag is missing.
-    pub(super) fn clients(
+    pub(super) fn client_certificate_source(
         &self,
         https: bool,
         urls: &[HttpUrl],
@@ -168,7 +168,7 @@ impl TlsArgs {
     ///
     /// # Errors
     /// Returns an error if a required flag is missing or two flags conflict.
-    pub(super) fn peers(
+    pub(super) fn peer_certificate_source(
         &self,
         https: bool,
         urls: &[HttpUrl],

@@ -125,25 +125,25 @@ impl FromStr for HttpUrl {
 
 /// One item of `--initial-cluster`: a member name and a peer URL, written as `name=URL`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct NamedUrl {
+pub(super) struct MemberNameAndUrl {
     pub(super) name: String,
     pub(super) url: HttpUrl,
 }
 
-impl fmt::Display for NamedUrl {
+impl fmt::Display for MemberNameAndUrl {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}={}", self.name, self.url)
     }
 }
 
-impl FromStr for NamedUrl {
+impl FromStr for MemberNameAndUrl {
     type Err = String;
 
-    fn from_str(text: &str) -> Result<NamedUrl, String> {
+    fn from_str(text: &str) -> Result<MemberNameAndUrl, String> {
         match text.trim().split_once('=') {
             Some((name, url)) if !name.is_empty() => {
                 let url = url.parse().map_err(|reason| format!("'{url}': {reason}"))?;
-                Ok(NamedUrl {
+                Ok(MemberNameAndUrl {
                     name: name.to_owned(),
                     url,
                 })

@@ -1,7 +1,7 @@
 //! Cursor over the key-value pairs (rows) of a bbolt bucket, in key order. The top-level buckets are themselves the
 //! rows of an unnamed root bucket.
 
-use super::database::{Bucket, Database, Page};
+use super::database::{BoltDatabase, BoltPage, BucketLocation};
 use super::error::BoltError;
 use super::page::{HEADER_BYTES, LeafElement, PageHeader, PageKind, child, read_u64};
 use bytes::Bytes;
@@ -13,40 +13,40 @@ const BUCKET_HEADER_BYTES: usize = 16;
 
 /// A key-value pair in a bbolt bucket.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Row {
+pub struct BoltRow {
     /// The key.
     pub key: Bytes,
     /// The value stored under the key.
-    pub value: Value,
+    pub value: BoltValue,
 }
 
 /// The value of a row in a bbolt bucket.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Value {
+pub enum BoltValue {
     /// A plain byte string.
     Bytes(Bytes),
     /// A nested bucket.
-    Bucket(Bucket),
+    Bucket(BucketLocation),
 }
 
 /// Cursor over the key-value pairs of a bbolt bucket, in key order. It holds one page per level of the B+tree in
 /// memory.
 #[derive(Debug)]
-pub struct Cursor {
+pub struct BucketCursor {
     /// The bucket to iterate over. It becomes `None` when the first call of `next` loads the bucket's root page.
-    unopened: Option<Bucket>,
+    unopened: Option<BucketLocation>,
     /// Pages from the root to the current leaf, each with the index of its next element.
-    path: Vec<(Page, usize)>,
+    path: Vec<(BoltPage, usize)>,
     /// Number of pages visited so far, used to detect cycles.
     visited: u64,
     /// Key of the previous row, used to check the key order.
     previous_key: Option<Bytes>,
 }
 
-impl Cursor {
+impl BucketCursor {
     /// Creates a cursor positioned before the first row of `bucket`.
-    pub fn new(bucket: Bucket) -> Cursor {
-        Cursor {
+    pub fn new(bucket: BucketLocation) -> BucketCursor {
+        BucketCursor {
             unopened: Some(bucket),
             path: Vec::new(),
             visited: 0,
@@ -61,11 +61,11 @@ impl Cursor {
     /// bucket is then unreadable.
     pub fn next<F: Read + Seek>(
         &mut self,
-        database: &mut Database<F>,
-    ) -> Result<Option<Row>, BoltError> {
+        database: &mut BoltDatabase<F>,
+    ) -> Result<Option<BoltRow>, BoltError> {
         match self.unopened.take() {
-            Some(Bucket::Tree(root)) => self.visit(database, root)?,
-            Some(Bucket::Inline(bytes)) => self.path.push((parse_inline_page(bytes)?, 0)),
+            Some(BucketLocation::Tree(root)) => self.visit(database, root)?,
+            Some(BucketLocation::Inline(bytes)) => self.path.push((parse_inline_page(bytes)?, 0)),
             None => {}
         }
         while let Some((page, at)) = self.path.last_mut() {
@@ -98,7 +98,7 @@ impl Cursor {
 
     fn visit<F: Read + Seek>(
         &mut self,
-        database: &mut Database<F>,
+        database: &mut BoltDatabase<F>,
         number: u64,
     ) -> Result<(), BoltError> {
         let page = database.page(number)?;
@@ -113,17 +113,17 @@ impl Cursor {
     }
 }
 
-impl<F: Read + Seek> Database<F> {
+impl<F: Read + Seek> BoltDatabase<F> {
     /// Returns the top-level buckets with their names, sorted by name.
     ///
     /// # Errors
     /// Returns [`BoltError::Failed`] on an I/O error and [`BoltError::Damaged`] for an invalid page.
-    pub fn buckets(&mut self) -> Result<Vec<(Bytes, Bucket)>, BoltError> {
+    pub fn buckets(&mut self) -> Result<Vec<(Bytes, BucketLocation)>, BoltError> {
         let root = self.root();
-        let mut cursor = Cursor::new(Bucket::Tree(root));
+        let mut cursor = BucketCursor::new(BucketLocation::Tree(root));
         let mut buckets = Vec::new();
-        while let Some(Row { key, value }) = cursor.next(self)? {
-            let Value::Bucket(bucket) = value else {
+        while let Some(BoltRow { key, value }) = cursor.next(self)? {
+            let BoltValue::Bucket(bucket) = value else {
                 let what = "has a plain value where a bucket is expected";
                 return Err(BoltError::Damaged { page: root, what });
             };
@@ -133,22 +133,22 @@ impl<F: Read + Seek> Database<F> {
     }
 }
 
-fn parse_row(page: &Bytes, at: usize) -> Option<Row> {
+fn parse_row(page: &Bytes, at: usize) -> Option<BoltRow> {
     let LeafElement { bucket, key, value } = LeafElement::parse(page, at)?;
     let (key, value) = (page.slice_ref(key), page.slice_ref(value));
     let value = if bucket {
         let root = value.get(..BUCKET_HEADER_BYTES)?;
-        Value::Bucket(match read_u64(root, 0) {
-            0 => Bucket::Inline(value.slice(BUCKET_HEADER_BYTES..)),
-            root => Bucket::Tree(root),
+        BoltValue::Bucket(match read_u64(root, 0) {
+            0 => BucketLocation::Inline(value.slice(BUCKET_HEADER_BYTES..)),
+            root => BucketLocation::Tree(root),
         })
     } else {
-        Value::Bytes(value)
+        BoltValue::Bytes(value)
     };
-    Some(Row { key, value })
+    Some(BoltRow { key, value })
 }
 
-fn parse_inline_page(bytes: Bytes) -> Result<Page, BoltError> {
+fn parse_inline_page(bytes: Bytes) -> Result<BoltPage, BoltError> {
     let head = bytes
         .first_chunk::<HEADER_BYTES>()
         .and_then(PageHeader::parse);
@@ -156,7 +156,7 @@ fn parse_inline_page(bytes: Bytes) -> Result<Page, BoltError> {
     let head = head.filter(|head| head.kind == PageKind::Leaf && head.number == 0);
     let what = "(inline bucket) is not a valid leaf page";
     let head = head.ok_or(BoltError::Damaged { page: 0, what })?;
-    Ok(Page {
+    Ok(BoltPage {
         header: head,
         bytes,
     })

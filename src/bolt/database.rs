@@ -12,14 +12,14 @@ const PAGE_BYTES_MAX: u64 = 1 << 30;
 
 /// A bbolt file opened for reading, as of its latest commit.
 #[derive(Debug)]
-pub struct Database<F> {
+pub struct BoltDatabase<F> {
     file: F,
     meta: MetaPage,
 }
 
 /// Location of a bucket's key-value pairs in a bbolt file.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Bucket {
+pub enum BucketLocation {
     /// The rows are in the tree with this root page.
     Tree(u64),
     /// The rows are in this page, which is stored inline in the bucket's value.
@@ -28,19 +28,19 @@ pub enum Bucket {
 
 /// A branch or leaf page of a bbolt B+tree.
 #[derive(Clone, Debug)]
-pub(super) struct Page {
+pub(super) struct BoltPage {
     pub(super) header: PageHeader,
     /// The raw page, including its header.
     pub(super) bytes: Bytes,
 }
 
-impl<F: Read + Seek> Database<F> {
+impl<F: Read + Seek> BoltDatabase<F> {
     /// Opens `file`, whose first `length` bytes are the database, and reads its meta pages.
     ///
     /// # Errors
     /// Returns [`BoltError::Failed`] on an I/O error, [`BoltError::Foreign`] if neither meta page is valid, and
     /// [`BoltError::CutShort`] if the file is truncated.
-    pub fn open(mut file: F, length: u64) -> Result<Database<F>, BoltError> {
+    pub fn open(mut file: F, length: u64) -> Result<BoltDatabase<F>, BoltError> {
         let first = meta_at(&mut file, length, 0)?;
         // The offset of the second meta page is the page size. If the first meta page is invalid, try every size.
         let offsets = PAGE_SIZES.into_iter();
@@ -58,7 +58,7 @@ impl<F: Read + Seek> Database<F> {
             let found = length;
             return Err(BoltError::CutShort { found, expected });
         }
-        Ok(Database { file, meta })
+        Ok(BoltDatabase { file, meta })
     }
 
     /// Returns the total size of all pages in bytes. The file may be longer, because bbolt preallocates space.
@@ -77,7 +77,7 @@ impl<F: Read + Seek> Database<F> {
     }
 
     /// Reads a branch or leaf page together with its overflow pages.
-    pub(super) fn page(&mut self, number: u64) -> Result<Page, BoltError> {
+    pub(super) fn page(&mut self, number: u64) -> Result<BoltPage, BoltError> {
         let damaged = |what| BoltError::Damaged { page: number, what };
         if number < 2 || number >= self.meta.pages {
             return Err(damaged("is referenced but out of range"));
@@ -108,7 +108,7 @@ impl<F: Read + Seek> Database<F> {
             );
             self.file.read_exact(&mut bytes[size..])?;
         }
-        Ok(Page {
+        Ok(BoltPage {
             header: parsed,
             bytes: bytes.into(),
         })

@@ -20,8 +20,8 @@ mod tree;
 #[cfg(test)]
 mod tests;
 
-pub use cursor::{Cursor, Row, Value};
-pub use database::{Bucket, Database};
+pub use cursor::{BoltRow, BoltValue, BucketCursor};
+pub use database::{BoltDatabase, BucketLocation};
 pub use error::BoltError;
 pub use tree::{PageWriter, TreeBuilder};
 

@@ -26,15 +26,15 @@ fn write_file(buckets: &BTreeMap<Vec<u8>, Rows>, page_size: u64) -> Vec<u8> {
 }
 
 fn read(file: &[u8]) -> Result<BTreeMap<Vec<u8>, Rows>, BoltError> {
-    let mut database = Database::open(Source::new(file), file.len() as u64)?;
+    let mut database = BoltDatabase::open(Source::new(file), file.len() as u64)?;
     let mut buckets = BTreeMap::new();
     for (name, bucket) in database.buckets()? {
         let mut rows = Rows::new();
-        let mut cursor = Cursor::new(bucket);
-        while let Some(Row { key, value }) = cursor.next(&mut database)? {
+        let mut cursor = BucketCursor::new(bucket);
+        while let Some(BoltRow { key, value }) = cursor.next(&mut database)? {
             let value = match value {
-                Value::Bytes(value) => value,
-                Value::Bucket(_) => Bytes::from_static(b"a bucket"),
+                BoltValue::Bytes(value) => value,
+                BoltValue::Bucket(_) => Bytes::from_static(b"a bucket"),
             };
             rows.insert(key.to_vec(), value.to_vec());
         }
@@ -80,7 +80,7 @@ fn buckets() -> impl Strategy<Value = BTreeMap<Vec<u8>, Rows>> {
 
 proptest! {
     #[test]
-    fn written_file_reads_back_unchanged(buckets in buckets(), size in 0..4) {
+    fn written_bbolt_file_reads_back_unchanged(buckets in buckets(), size in 0..4) {
         let file = write_file(&buckets, 1024_u64 << size);
         prop_assert_eq!(read(&file).unwrap(), buckets);
     }
@@ -105,7 +105,7 @@ proptest! {
 }
 
 #[test]
-fn newer_valid_meta_page_is_used() {
+fn reader_uses_the_newer_of_two_valid_bbolt_meta_pages() {
     let sample = sample();
     let whole = write_file(&sample, 1024);
     for torn in [0, 1024] {
@@ -132,7 +132,7 @@ fn newer_valid_meta_page_is_used() {
 }
 
 #[test]
-fn foreign_or_truncated_file_is_rejected_with_reason() {
+fn non_bbolt_or_truncated_file_is_rejected_with_reason() {
     let file = write_file(&sample(), 1024);
     let error_text = |file: &[u8]| read(file).unwrap_err().to_string();
     for other in [&b""[..], b"SQLite format 3\0", &[0; 40000], &file[..70]] {
@@ -161,7 +161,7 @@ fn snapshots_written_by_etcd_are_readable() {
 }
 
 #[test]
-fn cyclic_tree_is_rejected() {
+fn bbolt_page_tree_with_a_cycle_is_rejected() {
     let mut file = write_file(&sample(), 1024);
     let pages = file.len() / 1024;
     let is_branch = |page: &usize| file[page * 1024 + 8] == 1;
@@ -183,17 +183,20 @@ fn cyclic_tree_is_rejected() {
 #[test]
 fn inline_bucket_is_readable_unless_truncated() {
     let page = inline_page(&[(b"a", b"1"), (b"b", b"2")]);
-    let bucket = Bucket::Inline(page.clone().into());
+    let bucket = BucketLocation::Inline(page.clone().into());
     let file = write_file(&BTreeMap::new(), 1024);
-    let mut database = Database::open(Source::new(&file), file.len() as u64).unwrap();
-    let mut cursor = Cursor::new(bucket);
+    let mut database = BoltDatabase::open(Source::new(&file), file.len() as u64).unwrap();
+    let mut cursor = BucketCursor::new(bucket);
     let mut keys = Vec::new();
     while let Some(row) = cursor.next(&mut database).unwrap() {
         keys.push(row.key);
     }
     assert_eq!(keys, ["a", "b"]);
     for length in 0..40 {
-        let cut = Bucket::Inline(Bytes::copy_from_slice(&page[..length]));
-        assert!(Cursor::new(cut).next(&mut database).is_err(), "{length}");
+        let cut = BucketLocation::Inline(Bytes::copy_from_slice(&page[..length]));
+        assert!(
+            BucketCursor::new(cut).next(&mut database).is_err(),
+            "{length}"
+        );
     }
 }

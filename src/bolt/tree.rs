@@ -94,7 +94,7 @@ impl Default for TreeBuilder {
 impl TreeBuilder {
     /// Adds a row. Its key must be greater than all earlier keys.
     pub fn row(&mut self, key: &[u8], value: &[u8], pages: &mut PageWriter) {
-        let payload = ElementPayload::Value {
+        let payload = PageElementPayload::Value {
             bucket: false,
             length: length(value),
         };
@@ -105,7 +105,7 @@ impl TreeBuilder {
     pub fn bucket(&mut self, name: &[u8], root: u64, pages: &mut PageWriter) {
         // The root page is followed by the bucket's sequence number, which this writer leaves at 0.
         let value = [root.to_le_bytes(), [0; 8]].concat();
-        let payload = ElementPayload::Value {
+        let payload = PageElementPayload::Value {
             bucket: true,
             length: length(&value),
         };
@@ -122,7 +122,7 @@ impl TreeBuilder {
             if level == self.levels.len() {
                 return page;
             }
-            self.add(level, &first, &[], ElementPayload::Child(page), pages);
+            self.add(level, &first, &[], PageElementPayload::Child(page), pages);
         }
     }
 
@@ -131,7 +131,7 @@ impl TreeBuilder {
         level: usize,
         key: &[u8],
         value: &[u8],
-        payload: ElementPayload,
+        payload: PageElementPayload,
         pages: &mut PageWriter,
     ) {
         if level == self.levels.len() {
@@ -142,10 +142,16 @@ impl TreeBuilder {
         if !node.elements.is_empty() && grown as u64 > pages.page_size {
             let first = node.first_key();
             let page = pages.push(node);
-            self.add(level + 1, &first, &[], ElementPayload::Child(page), pages);
+            self.add(
+                level + 1,
+                &first,
+                &[],
+                PageElementPayload::Child(page),
+                pages,
+            );
         }
         let node = &mut self.levels[level];
-        node.elements.push(PendingElement {
+        node.elements.push(PendingPageElement {
             offset: node.data.len(),
             key_len: length(key),
             payload,
@@ -159,7 +165,7 @@ impl TreeBuilder {
 #[derive(Debug)]
 struct PageBuilder {
     kind: PageKind,
-    elements: Vec<PendingElement>,
+    elements: Vec<PendingPageElement>,
     /// The keys, each followed by its value.
     data: Vec<u8>,
 }
@@ -185,20 +191,20 @@ impl PageBuilder {
 }
 
 #[derive(Debug)]
-struct PendingElement {
+struct PendingPageElement {
     /// Offset of the key in the page's `data`.
     offset: usize,
     key_len: u32,
-    payload: ElementPayload,
+    payload: PageElementPayload,
 }
 
 #[derive(Debug)]
-enum ElementPayload {
+enum PageElementPayload {
     Value { bucket: bool, length: u32 },
     Child(u64),
 }
 
-impl PendingElement {
+impl PendingPageElement {
     /// Encodes this element of a bbolt page. `data_distance` is the number of bytes from the element to the start of
     /// the area that holds the page's keys and values.
     fn bytes(&self, data_distance: usize) -> [u8; ELEMENT_BYTES] {
@@ -206,13 +212,13 @@ impl PendingElement {
             .expect("an offset within a page fits in u32");
         let [mut first, mut second] = [[0; 8]; 2];
         match self.payload {
-            ElementPayload::Value { bucket, length } => {
+            PageElementPayload::Value { bucket, length } => {
                 first[..4].copy_from_slice(&u32::from(bucket).to_le_bytes());
                 first[4..].copy_from_slice(&position.to_le_bytes());
                 second[..4].copy_from_slice(&self.key_len.to_le_bytes());
                 second[4..].copy_from_slice(&length.to_le_bytes());
             }
-            ElementPayload::Child(page) => {
+            PageElementPayload::Child(page) => {
                 first[..4].copy_from_slice(&position.to_le_bytes());
                 first[4..].copy_from_slice(&self.key_len.to_le_bytes());
                 second = page.to_le_bytes();

@@ -31,7 +31,7 @@ enum SigningMethod {
 
 /// Claims of a verified JWT.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Claims {
+pub(crate) struct JwtClaims {
     pub(crate) user: UserName,
     /// Auth revision at which the JWT was issued.
     pub(crate) revision: u64,
@@ -85,7 +85,7 @@ impl Jwt {
 
     /// Returns the claims of `token` if its signature is valid, its claims have the right types, and it is valid at the
     /// Unix time `now`. There is no leeway for clock skew.
-    pub(crate) fn verify(&self, token: &str, now: u64) -> Option<Claims> {
+    pub(crate) fn verify(&self, token: &str, now: u64) -> Option<JwtClaims> {
         let claims = self.method.verify(token)?;
         // Times before 1970 count as past, and times too large for `u64` as future. A missing claim is the same as
         // zero.
@@ -99,7 +99,7 @@ impl Jwt {
         if is_expired || now < not_before {
             return None;
         }
-        Some(Claims {
+        Some(JwtClaims {
             user: UserName(claims.get("username")?.as_str()?.to_owned()),
             revision: truncate_to_u64(claims.get("revision")?.as_f64()?),
         })
@@ -194,9 +194,9 @@ mod tests {
         Jwt::new(method, Some(b"secret"), None, TTL).unwrap()
     }
 
-    fn claims(user: &str, revision: u64) -> Option<Claims> {
+    fn claims(user: &str, revision: u64) -> Option<JwtClaims> {
         let user = user.into();
-        Some(Claims { user, revision })
+        Some(JwtClaims { user, revision })
     }
 
     /// Returns a correctly signed JWT with the given claims.
@@ -233,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn unusual_claims_are_accepted_but_invalid_or_missing_ones_are_not() {
+    fn jwt_with_unusual_claims_is_accepted_but_not_with_invalid_or_missing_ones() {
         let jwt = secret("HS256");
         for (body, expected) in [
             (json!({"username": "a", "revision": 3}), claims("a", 3)),
@@ -262,7 +262,7 @@ mod tests {
     }
 
     #[test]
-    fn invalid_method_or_key_is_reported_at_construction() {
+    fn invalid_jwt_signing_method_or_key_is_rejected_at_construction() {
         let new = |method, private: Option<&'static [u8]>, public: Option<&'static [u8]>| {
             Jwt::new(method, private, public, TTL)
                 .unwrap_err()

@@ -219,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn unusable_key_is_rejected_with_the_reason() {
+    fn unusable_jwt_key_is_rejected_with_the_reason() {
         let error_for = |method, public| {
             let error_for = Jwt::new(method, None, public, Duration::from_secs(60));
             error_for.unwrap_err().to_string()

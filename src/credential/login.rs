@@ -13,12 +13,12 @@
 use super::jwt::Jwt;
 use super::passwords::{PasswordError, PasswordHasher, PlainPassword};
 use super::simple_token::TokenPrefix;
-use crate::node::{Node, NodeError, ProposalOutcome, View};
+use crate::node::{Node, NodeError, ProposalOutcome, ReadView};
 use crate::observer::ObservedEvent;
 use crate::planted::{Bug, planted};
 use crate::platform::Clock;
 use crate::state::{
-    ApplyError, Authenticate, Caller, Command, LoginRecord, Op, Response, TokenKind, UserName,
+    ApplyError, ApplyResponse, Authenticate, Caller, Command, LoginRecord, Op, TokenKind, UserName,
 };
 use crate::window::{self, DelayWindow};
 use std::sync::Arc;
@@ -26,10 +26,10 @@ use tokio::time::Instant;
 
 /// Maximum number of attempts in one login. A login is retried only if the user's password changed while it was being
 /// verified, so normal use stays far below this limit.
-const ROUNDS_MAX: usize = 8;
+const LOGIN_ATTEMPTS_MAX: usize = 8;
 
 /// Result of a successful login.
-pub(crate) struct Login {
+pub(crate) struct LoginSuccess {
     /// The complete token. It must be sent to the client only.
     pub(crate) token: String,
     /// Outcome of the log entry that issued the token.
@@ -51,7 +51,7 @@ pub(crate) enum LoginError {
     /// This member has only a public key, so it cannot sign a JWT.
     #[error("auth: token signing attempted with verify-only key")]
     VerifyOnly,
-    /// The login gave up after [`ROUNDS_MAX`] attempts, because the user's password changed during each of them.
+    /// The login gave up after [`LOGIN_ATTEMPTS_MAX`] attempts, because the user's password changed during each of them.
     #[error("the password changed during every comparison")]
     Contended,
 }
@@ -82,9 +82,9 @@ impl LoginAttempt<'_> {
     ///
     /// # Errors
     /// Returns a [`LoginError`] if the login is rejected or cannot be completed.
-    pub(crate) async fn run(self) -> Result<Login, LoginError> {
-        for _ in 0..ROUNDS_MAX {
-            if let Some(login) = self.round().await? {
+    pub(crate) async fn run(self) -> Result<LoginSuccess, LoginError> {
+        for _ in 0..LOGIN_ATTEMPTS_MAX {
+            if let Some(login) = self.try_once().await? {
                 return Ok(login);
             }
         }
@@ -93,7 +93,7 @@ impl LoginAttempt<'_> {
 
     /// Makes one login attempt. Returns `None` if the user's credentials changed meanwhile, so that the login must be
     /// retried.
-    async fn round(&self) -> Result<Option<Login>, LoginError> {
+    async fn try_once(&self) -> Result<Option<LoginSuccess>, LoginError> {
         let view = self.current_view().await?;
         let record = self.record(&view)?;
         if record.as_ref().is_some_and(|record| record.no_password) {
@@ -129,7 +129,7 @@ impl LoginAttempt<'_> {
     /// Proposes the `Authenticate` log entry that issues a token. `epoch` is the version of the user's credentials
     /// against which the password was verified. Returns `None` if that version has changed by the time the entry is
     /// applied.
-    async fn issue(&self, epoch: u64) -> Result<Option<Login>, LoginError> {
+    async fn issue(&self, epoch: u64) -> Result<Option<LoginSuccess>, LoginError> {
         if self.jwt.is_some_and(|jwt| !jwt.can_sign()) {
             return Err(LoginError::VerifyOnly);
         }
@@ -161,20 +161,20 @@ impl LoginAttempt<'_> {
         });
         let outcome = self.node.propose(command, self.deadline).await?;
         match &outcome.result {
-            Ok(Response::AuthenticateAgain) => Ok(None),
-            Ok(Response::Authenticated(key)) => {
+            Ok(ApplyResponse::AuthenticateAgain) => Ok(None),
+            Ok(ApplyResponse::Authenticated(key)) => {
                 assert_eq!(
                     key.prefix_hash,
                     prefix.hash(),
                     "the issued token must have the proposed prefix hash"
                 );
                 let token = prefix.token(key.index);
-                Ok(Some(Login { token, outcome }))
+                Ok(Some(LoginSuccess { token, outcome }))
             }
-            Ok(Response::Admitted(revision)) => {
+            Ok(ApplyResponse::Admitted(revision)) => {
                 let sign = |jwt: &Jwt| jwt.sign(self.user, *revision, self.clock.unix_seconds());
                 let token = self.jwt.and_then(sign).ok_or(LoginError::VerifyOnly)?;
-                Ok(Some(Login { token, outcome }))
+                Ok(Some(LoginSuccess { token, outcome }))
             }
             Ok(other) => unreachable!("unexpected response to an Authenticate entry: {other:?}"),
             Err(error) => Err(error.clone().into()),
@@ -182,7 +182,7 @@ impl LoginAttempt<'_> {
     }
 
     /// Waits for a ReadIndex and returns a state snapshot that includes every write committed before this request.
-    async fn current_view(&self) -> Result<Arc<View>, NodeError> {
+    async fn current_view(&self) -> Result<Arc<ReadView>, NodeError> {
         if planted(Bug::AuthnChangepwToctouB) {
             return Ok(self.node.view());
         }
@@ -191,7 +191,7 @@ impl LoginAttempt<'_> {
 
     /// Looks up the user's password hash and credential version in the state snapshot `view`. Returns `None` for an
     /// unknown user, and an error if auth is disabled.
-    fn record(&self, view: &View) -> Result<Option<LoginRecord>, LoginError> {
+    fn record(&self, view: &ReadView) -> Result<Option<LoginRecord>, LoginError> {
         if !view.state.auth_enabled() && !planted(Bug::DisableKeepsTokensB) {
             return Err(self.reject(view, ApplyError::AuthNotEnabled));
         }
@@ -200,7 +200,7 @@ impl LoginAttempt<'_> {
 
     /// Reports to the member's observer that the login was rejected at the applied index of `view`, and returns `error`
     /// as a login error.
-    fn reject(&self, view: &View, error: ApplyError) -> LoginError {
+    fn reject(&self, view: &ReadView, error: ApplyError) -> LoginError {
         let index = view.state.meta().applied_index;
         self.node.observer().observe(ObservedEvent::Served {
             call: self.call,

@@ -5,7 +5,7 @@
 
 #[cfg(simulated)]
 use super::bcrypt_cache as algorithm;
-use crate::platform::{WorkError, Workers};
+use crate::platform::{WorkerPool, WorkerPoolError};
 use crate::state::PasswordHash;
 #[cfg(not(simulated))]
 use bcrypt as algorithm;
@@ -79,13 +79,13 @@ impl PasswordError {
 /// Hashes and verifies passwords on a member's worker threads. Clones share the workers.
 #[derive(Clone)]
 pub(crate) struct PasswordHasher {
-    shared: Arc<HasherInner>,
+    shared: Arc<PasswordHasherInner>,
 }
 
-struct HasherInner {
+struct PasswordHasherInner {
     /// bcrypt cost of new hashes, and of the dummy hash that is checked for users without a usable hash.
     cost: u32,
-    workers: Workers,
+    workers: WorkerPool,
     /// Dummy hash that a password is checked against when the user has no usable hash, so that the check takes the
     /// usual time. It is well-formed, has the configured cost, and matches no known password.
     decoy: String,
@@ -99,9 +99,9 @@ impl PasswordHasher {
         // 22 characters of salt and 31 of digest, in bcrypt's own alphabet.
         let decoy = format!("$2b${cost:02}$gatehousegatehousegatenosuchpasswordnosuchpasswordnoO");
         PasswordHasher {
-            shared: Arc::new(HasherInner {
+            shared: Arc::new(PasswordHasherInner {
                 cost,
-                workers: Workers::new(workers),
+                workers: WorkerPool::new(workers),
                 decoy,
             }),
         }
@@ -157,12 +157,12 @@ impl PasswordHasher {
     }
 }
 
-impl From<WorkError> for PasswordError {
-    fn from(error: WorkError) -> PasswordError {
+impl From<WorkerPoolError> for PasswordError {
+    fn from(error: WorkerPoolError) -> PasswordError {
         match error {
-            WorkError::TooMany => PasswordError::TooManyRequests,
-            WorkError::Timeout => PasswordError::Timeout,
-            WorkError::Died(cause) => PasswordError::Worker(cause),
+            WorkerPoolError::TooMany => PasswordError::TooManyRequests,
+            WorkerPoolError::Timeout => PasswordError::Timeout,
+            WorkerPoolError::Died(cause) => PasswordError::Worker(cause),
         }
     }
 }
@@ -254,7 +254,7 @@ mod tests {
     }
 
     #[test]
-    fn decoy_hash_uses_the_configured_cost() {
+    fn dummy_hash_for_unknown_users_has_the_configured_bcrypt_cost() {
         let passwords = PasswordHasher::new(4, 1);
         let parts: bcrypt::HashParts = passwords.shared.decoy.parse().unwrap();
         assert_eq!(parts.get_cost(), 4);

@@ -79,7 +79,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn generated_token_parses_to_its_key() {
+    fn generated_simple_token_parses_to_its_prefix_hash_and_log_index() {
         let prefix = TokenPrefix::generate();
         let text = prefix.token(7);
         assert_eq!(text.len(), PREFIX_LETTERS + 2);
@@ -99,7 +99,7 @@ mod tests {
     }
 
     #[test]
-    fn token_needs_exactly_one_dot_before_a_decimal_index() {
+    fn simple_token_needs_exactly_one_dot_before_a_decimal_index() {
         for text in [
             "",
             "abc",

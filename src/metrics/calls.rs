@@ -179,9 +179,13 @@ impl RpcMetrics {
     }
 
     /// Counts the start of a call and returns a guard that records its end. `limit` is the client's timeout.
-    pub(crate) fn begin(self: &Arc<Self>, method: RpcMethod, limit: Option<Duration>) -> RpcGuard {
+    pub(crate) fn begin(
+        self: &Arc<Self>,
+        method: RpcMethod,
+        limit: Option<Duration>,
+    ) -> RpcMetricsGuard {
         self.counts[method.0].started.add(1);
-        RpcGuard {
+        RpcMetricsGuard {
             calls: Arc::clone(self),
             method,
             began: self.clock.mono(),
@@ -209,7 +213,7 @@ impl RpcMetrics {
 
 /// Guard that records the end of a gRPC call in the metrics. If it is dropped before the call ends, the call is
 /// recorded as cancelled or timed out.
-pub(crate) struct RpcGuard {
+pub(crate) struct RpcMetricsGuard {
     calls: Arc<RpcMetrics>,
     method: RpcMethod,
     began: Duration,
@@ -217,7 +221,7 @@ pub(crate) struct RpcGuard {
     is_ended: bool,
 }
 
-impl RpcGuard {
+impl RpcMetricsGuard {
     /// Records that the call ended with this gRPC status code.
     pub(crate) fn end(&mut self, code: i32) {
         let code = usize::try_from(code).ok();
@@ -240,7 +244,7 @@ impl RpcGuard {
     }
 }
 
-impl Drop for RpcGuard {
+impl Drop for RpcMetricsGuard {
     fn drop(&mut self) {
         if self.is_ended {
             return;
@@ -260,7 +264,7 @@ mod tests {
     use prost_reflect::DescriptorPool;
 
     #[test]
-    fn methods_table_lists_every_rpc_of_the_protocol() {
+    fn metrics_method_table_lists_every_grpc_method() {
         let services = include_bytes!("../pb/services.bin");
         let services = DescriptorPool::decode(services.as_slice()).unwrap();
         let mut expected = Vec::new();
@@ -295,7 +299,7 @@ mod tests {
     }
 
     #[test]
-    fn each_call_is_counted_once_under_its_status_code() {
+    fn metrics_record_each_grpc_call_once_under_its_status_code() {
         const PUT: RpcMethod = RpcMethod::of("etcdserverpb.KV", "Put");
         let calls = Arc::new(RpcMetrics::new(Clock::system(), true));
         calls.begin(PUT, None).end(0);

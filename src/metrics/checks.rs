@@ -5,22 +5,22 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 /// Results of all health checks since the member started.
 #[derive(Debug, Default)]
-pub(crate) struct HealthChecks {
+pub(crate) struct HealthCheckMetrics {
     /// Results for `/health`.
-    pub(crate) all: CheckResults,
+    pub(crate) all: HealthCheckResults,
     /// Results of the individual checks, indexed by endpoint (`/livez` or `/readyz`) and then by check.
-    pub(crate) probes: [[CheckResults; 4]; 2],
+    pub(crate) probes: [[HealthCheckResults; 4]; 2],
 }
 
 /// Success and failure counts of one health check, and its latest result.
 #[derive(Debug, Default)]
-pub(crate) struct CheckResults {
+pub(crate) struct HealthCheckResults {
     pub(crate) successes: Counter,
     pub(crate) failures: Counter,
     was_healthy: AtomicBool,
 }
 
-impl CheckResults {
+impl HealthCheckResults {
     pub(crate) fn add(&self, is_healthy: bool) {
         let counter = if is_healthy {
             &self.successes

@@ -3,7 +3,7 @@
 
 use super::Counter;
 use super::v2::V2Counts;
-use crate::state::{AppliedEntry, Op, Response, TxnOpResponse, TxnResponse, Write};
+use crate::state::{AppliedEntry, ApplyResponse, Op, StoreWrite, TxnOpResponse, TxnResponse};
 
 #[derive(Debug, Default)]
 pub(crate) struct OperationMetrics {
@@ -30,14 +30,14 @@ impl OperationMetrics {
             return self.v2.applied(&command.op, applied);
         }
         match &applied.result {
-            Ok(Response::Put(_)) => self.puts.add(1),
-            Ok(Response::DeleteRange(_)) => self.deletions.add(1),
-            Ok(Response::Txn(txn)) => self.transaction(txn),
-            Ok(Response::LeaseGranted(_)) => self.leases_granted.add(1),
-            Ok(Response::LeaseRenewed(Some(_))) => self.leases_renewed.add(is_own().into()),
-            Ok(Response::Done) if matches!(op, Op::LeaseRevoke(_) | Op::LeaseExpire(..)) => {
+            Ok(ApplyResponse::Put(_)) => self.puts.add(1),
+            Ok(ApplyResponse::DeleteRange(_)) => self.deletions.add(1),
+            Ok(ApplyResponse::Txn(txn)) => self.transaction(txn),
+            Ok(ApplyResponse::LeaseGranted(_)) => self.leases_granted.add(1),
+            Ok(ApplyResponse::LeaseRenewed(Some(_))) => self.leases_renewed.add(is_own().into()),
+            Ok(ApplyResponse::Done) if matches!(op, Op::LeaseRevoke(_) | Op::LeaseExpire(..)) => {
                 // An expiry has no effect on a lease that was renewed in time.
-                let is_gone = |write: &Write| matches!(write, Write::Lease(_, None));
+                let is_gone = |write: &StoreWrite| matches!(write, StoreWrite::Lease(_, None));
                 if applied.writes.iter().any(is_gone) {
                     self.leases_revoked.add(1);
                     if let Op::LeaseExpire(..) = op {

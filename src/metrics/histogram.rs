@@ -89,7 +89,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn bucket_upper_bound_is_inclusive() {
+    fn histogram_bucket_upper_bound_is_inclusive() {
         let histogram = Histogram::new(&CALL);
         for millis in [5, 6, 10_000, 10_001] {
             histogram.observe(Duration::from_millis(millis));
@@ -101,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn exponential_buckets_end_at_expected_bounds() {
+    fn exponential_histogram_buckets_end_at_expected_bounds() {
         assert_eq!(DISK[13], Duration::from_millis(8_192));
         assert_eq!(ROUND_TRIP[15], Duration::from_micros(3_276_800));
         assert_eq!(SNAPSHOT[9], Duration::from_millis(51_200));

@@ -68,7 +68,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn statistics_match_recorded_samples() {
+    fn latency_statistics_match_recorded_samples() {
         let latency = LatencyStats::default();
         assert_eq!(latency.named_values().map(|(_, millis)| millis), [0.0; 5]);
         for millis in [2, 8, 2, 8, 5] {

@@ -111,7 +111,7 @@ mod tests {
     use super::ProposalMetrics;
 
     #[test]
-    fn proposal_dropped_without_answer_counts_as_failed() {
+    fn proposal_abandoned_before_its_result_increments_failure_metric() {
         let proposals = ProposalMetrics::default();
         let (one, other) = (proposals.begin(), proposals.begin());
         assert_eq!((proposals.pending(), proposals.failed()), (2, 0));

@@ -13,8 +13,8 @@ mod page;
 mod peers;
 mod v2;
 
-pub(crate) use calls::{CODES, METHODS, RpcGuard, RpcMethod, RpcMetrics};
-pub(crate) use checks::{CheckResults, HealthChecks};
+pub(crate) use calls::{CODES, METHODS, RpcMethod, RpcMetrics, RpcMetricsGuard};
+pub(crate) use checks::{HealthCheckMetrics, HealthCheckResults};
 pub(crate) use counter::Counter;
 pub(crate) use histogram::Histogram;
 pub(crate) use member::MemberMetrics;

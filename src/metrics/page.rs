@@ -7,10 +7,10 @@ use prometheus::proto::{self, LabelPair, Metric, MetricFamily, MetricType};
 use std::time::Duration;
 
 /// Label pairs that distinguish the series of one metric.
-pub(crate) type Labels = Vec<LabelPair>;
+pub(crate) type MetricLabels = Vec<LabelPair>;
 
 /// Builds a label set. The pairs must be sorted by name.
-pub(crate) fn labels<const N: usize>(pairs: [(&str, &str); N]) -> Labels {
+pub(crate) fn labels<const N: usize>(pairs: [(&str, &str); N]) -> MetricLabels {
     let pairs = pairs.into_iter().map(|(name, value)| {
         let mut pair = LabelPair::default();
         pair.set_name(name.to_owned());
@@ -27,13 +27,13 @@ pub(crate) struct MetricsPage(Vec<MetricFamily>);
 impl MetricsPage {
     /// Adds a counter, which only increases until the member restarts.
     pub(crate) fn counter(&mut self, name: &str, help: &str, value: u64) {
-        self.counters(name, help, [(Labels::new(), value)]);
+        self.counters(name, help, [(MetricLabels::new(), value)]);
     }
 
     /// Adds a counter that measures time, in seconds.
     #[cfg(not(simulated))]
     pub(crate) fn time(&mut self, name: &str, help: &str, value: Duration) {
-        let metric = counter_metric(Labels::new(), seconds(value));
+        let metric = counter_metric(MetricLabels::new(), seconds(value));
         self.add(name, help, MetricType::COUNTER, vec![metric]);
     }
 
@@ -42,7 +42,7 @@ impl MetricsPage {
         &mut self,
         name: &str,
         help: &str,
-        values: impl IntoIterator<Item = (Labels, u64)>,
+        values: impl IntoIterator<Item = (MetricLabels, u64)>,
     ) {
         let values = values.into_iter();
         let metrics = values.map(|(labels, value)| counter_metric(labels, value as f64));
@@ -51,7 +51,7 @@ impl MetricsPage {
 
     /// Adds a gauge.
     pub(crate) fn gauge(&mut self, name: &str, help: &str, value: f64) {
-        self.gauges(name, help, [(Labels::new(), value)]);
+        self.gauges(name, help, [(MetricLabels::new(), value)]);
     }
 
     /// Adds a gauge with one series per label set.
@@ -59,7 +59,7 @@ impl MetricsPage {
         &mut self,
         name: &str,
         help: &str,
-        values: impl IntoIterator<Item = (Labels, f64)>,
+        values: impl IntoIterator<Item = (MetricLabels, f64)>,
     ) {
         let metrics = values.into_iter().map(|(labels, value)| {
             let mut gauge = proto::Gauge::default();
@@ -76,7 +76,7 @@ impl MetricsPage {
         &mut self,
         name: &str,
         help: &str,
-        histograms: impl IntoIterator<Item = (Labels, &'h Histogram)>,
+        histograms: impl IntoIterator<Item = (MetricLabels, &'h Histogram)>,
     ) {
         let metrics = histograms.into_iter().map(|(labels, histogram)| {
             let mut metric = Metric::from_label(labels);
@@ -108,7 +108,7 @@ impl MetricsPage {
     }
 }
 
-fn counter_metric(labels: Labels, value: f64) -> Metric {
+fn counter_metric(labels: MetricLabels, value: f64) -> Metric {
     let mut counter = proto::Counter::default();
     counter.set_value(value);
     let mut metric = Metric::from_label(labels);
@@ -159,11 +159,11 @@ mod tests {
     }
 
     #[test]
-    fn bucket_bounds_are_formatted_as_in_etcd() {
+    fn histogram_bucket_bounds_are_formatted_as_in_etcd() {
         let histogram = Histogram::new(&CALL);
         histogram.observe(Duration::from_millis(2_000));
         let mut page = MetricsPage::default();
-        page.histograms("x_seconds", "X.", [(Labels::new(), &histogram)]);
+        page.histograms("x_seconds", "X.", [(MetricLabels::new(), &histogram)]);
         let text = page.text();
         for line in [
             "x_seconds_bucket{le=\"0.005\"} 0",

@@ -2,8 +2,8 @@
 //! reads and watches on the member that serves them.
 
 use super::Counter;
-use crate::state::v2::{Action, Op, Row, V2Rejection, V2Response};
-use crate::state::{AppliedEntry, Response, Write};
+use crate::state::v2::{Op, V2EventAction, V2Rejection, V2Response, V2Row};
+use crate::state::{AppliedEntry, ApplyResponse, StoreWrite};
 use std::sync::atomic::{AtomicU64, Ordering};
 
 #[derive(Debug, Default)]
@@ -32,22 +32,25 @@ impl OutcomeCounts {
 }
 
 /// Kinds of v2 writes, each with the prefix that etcd uses in the names of its counters.
-const CHANGES: [(Action, &str); 6] = [
-    (Action::Set, "sets"),
-    (Action::Delete, "delete"),
-    (Action::Update, "update"),
-    (Action::Create, "create"),
-    (Action::CompareAndSwap, "compareAndSwap"),
-    (Action::CompareAndDelete, "compareAndDelete"),
+const CHANGES: [(V2EventAction, &str); 6] = [
+    (V2EventAction::Set, "sets"),
+    (V2EventAction::Delete, "delete"),
+    (V2EventAction::Update, "update"),
+    (V2EventAction::Create, "create"),
+    (V2EventAction::CompareAndSwap, "compareAndSwap"),
+    (V2EventAction::CompareAndDelete, "compareAndDelete"),
 ];
 
 impl V2Counts {
     /// Updates the v2 operation counters for an applied log entry.
     pub(super) fn applied(&self, op: &Op, applied: &AppliedEntry) {
         match (op, &applied.result) {
-            (Op::Write(write), Ok(Response::V2(result))) => self.changed(write.action(), result),
+            (Op::Write(write), Ok(ApplyResponse::V2(result))) => {
+                self.changed(write.action(), result)
+            }
             (Op::Expire(_), _) => {
-                let is_event = |write: &&Write| matches!(write, Write::V2(Row::Event(_, Some(_))));
+                let is_event =
+                    |write: &&StoreWrite| matches!(write, StoreWrite::V2(V2Row::Event(_, Some(_))));
                 let expired = applied.writes.iter().filter(is_event).count();
                 self.expired.add(expired as u64);
             }
@@ -55,7 +58,7 @@ impl V2Counts {
         }
     }
 
-    fn changed(&self, action: Action, result: &Result<V2Response, V2Rejection>) {
+    fn changed(&self, action: V2EventAction, result: &Result<V2Response, V2Rejection>) {
         let kinds = CHANGES.iter().zip(&self.changes);
         let mut found = kinds.filter(|((kind, _), _)| *kind == action);
         if let Some((_, outcomes)) = found.next() {

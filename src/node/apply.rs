@@ -3,17 +3,19 @@
 
 use super::ProposalOutcome;
 use super::conf_change::{command_in, conf_change};
-use super::digests::Digests;
+use super::digests::StateDigestHistory;
 use super::failure::MemberError;
 use super::log::RaftLogStore;
 use super::proposal::{ProposalReply, ProposalTracker};
 use super::versions::check_readable;
-use super::watch::EntryEffects;
+use super::watch::AppliedEntryEffects;
 use crate::metrics::MemberMetrics;
 use crate::observer::{ObservedEvent, Observer};
 use crate::planted::{Bug, planted};
 use crate::platform::{Clock, Disk, blocking};
-use crate::state::{Caller, Command, Event, Image, LeaseRecord, Op, State, Version, Write};
+use crate::state::{
+    Caller, Command, LeaseRecord, Op, State, StateEvent, StateImage, StoreWrite, Version,
+};
 use crate::storage::{CommitCounter, DefragmentedStore, Durability, Storage, StorageError};
 use crate::wire::entry;
 use raft::eraftpb::{ConfChangeV2, Entry, HardState, SnapshotMetadata};
@@ -43,7 +45,7 @@ pub(super) struct ApplyResults {
     /// Whether a snapshot was installed.
     pub(super) installed: bool,
     /// Effects of each applied entry, for watches.
-    pub(super) effects: Vec<EntryEffects>,
+    pub(super) effects: Vec<AppliedEntryEffects>,
     /// New record of each changed lease, by id; `None` for a deleted lease.
     pub(super) leases: Vec<(i64, Option<LeaseRecord>)>,
     /// Accepted membership changes that must be passed to raft.
@@ -76,7 +78,7 @@ pub(super) struct Applier {
     pub(super) state: State,
     /// This member's version.
     pub(super) version: Version,
-    pub(super) digests: Arc<Digests>,
+    pub(super) digests: Arc<StateDigestHistory>,
     pub(super) clock: Clock,
     pub(super) metrics: Arc<MemberMetrics>,
 }
@@ -102,7 +104,7 @@ impl Applier {
             transaction.tables().put_hard_state(&hard_state)?;
             Ok::<_, StorageError>((image, transaction.commit()?))
         })?;
-        self.await_disk(number).await?;
+        self.wait_until_durable(number).await?;
         log.set_hard_state(hard_state);
         log.installed(snapshot);
         proposals.fail_sent_after_snapshot();
@@ -204,7 +206,7 @@ impl Applier {
         log.request_truncation(index);
         self.truncate(false, u64::MAX, log, observer)?;
         let number = self.commit(|| self.storage.begin(Durability::Synced)?.commit())?;
-        self.await_disk(number).await
+        self.wait_until_durable(number).await
     }
 
     /// Appends `entries` to the log and updates the hard state. Waits until both are durable if there are entries or
@@ -224,8 +226,9 @@ impl Applier {
         hard_state.commit = hard_state.commit.max(log.hard_state().commit);
         if must_sync && !planted(Bug::VoteNotStored) || !entries.is_empty() {
             let started = self.clock.mono();
-            let (number, is_journaled) = self.store(&entries, &hard_state, log, observer)?;
-            self.await_disk(number).await?;
+            let (number, is_journaled) =
+                self.write_entries(&entries, &hard_state, log, observer)?;
+            self.wait_until_durable(number).await?;
             let histogram = match is_journaled {
                 true => &self.metrics.journal_syncs,
                 false => &self.metrics.store_commits,
@@ -242,7 +245,7 @@ impl Applier {
     /// Writes log entries and the hard state to the write-ahead log (WAL). Falls back to a store transaction if the
     /// entries cannot be buffered or if they overwrite existing entries. Returns the commit sequence number to wait
     /// for, and whether the fallback was avoided.
-    fn store(
+    fn write_entries(
         &self,
         entries: &[Entry],
         hard_state: &HardState,
@@ -274,7 +277,7 @@ impl Applier {
     /// Every error is fatal: the member must stop.
     pub(super) async fn remove_versions(
         &self,
-        writes: &[Write],
+        writes: &[StoreWrite],
         sync: bool,
     ) -> Result<(), MemberError> {
         let durability = match sync {
@@ -288,7 +291,7 @@ impl Applier {
             transaction.commit()
         })?;
         if sync {
-            self.await_disk(number).await?;
+            self.wait_until_durable(number).await?;
         }
         Ok(())
     }
@@ -300,11 +303,11 @@ impl Applier {
     pub(super) async fn sync_store(&self) -> Result<(), MemberError> {
         if planted(Bug::DefragmentStoresIndexOnly) {
             return self
-                .await_disk(self.storage.planted_sync_without_writes()?)
+                .wait_until_durable(self.storage.planted_sync_without_writes()?)
                 .await;
         }
         let number = self.commit(|| self.storage.begin(Durability::Synced)?.commit())?;
-        self.await_disk(number).await
+        self.wait_until_durable(number).await
     }
 
     /// Defragments the store by copying it to a new file. Returns whether that succeeded; on failure, the old file
@@ -356,7 +359,7 @@ impl Applier {
     }
 
     /// Waits until the store transaction with the commit sequence number `number` is durable on disk.
-    async fn await_disk(&self, number: u64) -> Result<(), MemberError> {
+    async fn wait_until_durable(&self, number: u64) -> Result<(), MemberError> {
         if planted(Bug::CommitSkipsSync) {
             return Ok(());
         }
@@ -365,7 +368,7 @@ impl Applier {
     }
 
     /// Replaces the in-memory state with the state of the installed snapshot.
-    fn restore(&mut self, image: Image, observer: &dyn Observer) -> Result<(), MemberError> {
+    fn restore(&mut self, image: StateImage, observer: &dyn Observer) -> Result<(), MemberError> {
         let installed = State::restore(image);
         let before = std::mem::replace(&mut self.state, installed);
         if planted(Bug::PermCacheStaleAfterSnapshotA) {
@@ -442,7 +445,7 @@ impl Applier {
         }
         results.leases.extend(leases_in(&applied.writes));
         let mut writes = applied.writes.iter();
-        results.members_changed |= writes.any(|write| matches!(write, Write::Member(..)));
+        results.members_changed |= writes.any(|write| matches!(write, StoreWrite::Member(..)));
         // A rejected membership change is never passed to raft.
         let change = observed
             .as_ref()
@@ -457,8 +460,8 @@ impl Applier {
             applied: &applied,
             meta,
         });
-        let auth_changed = applied.events.contains(&Event::AuthChanged);
-        results.effects.push(EntryEffects {
+        let auth_changed = applied.events.contains(&StateEvent::AuthChanged);
+        results.effects.push(AppliedEntryEffects {
             writes: std::mem::take(&mut applied.writes),
             auth: auth_changed.then(|| self.state.clone()),
         });
@@ -476,9 +479,9 @@ impl Applier {
     }
 }
 
-fn leases_in(writes: &[Write]) -> impl Iterator<Item = (i64, Option<LeaseRecord>)> {
+fn leases_in(writes: &[StoreWrite]) -> impl Iterator<Item = (i64, Option<LeaseRecord>)> {
     writes.iter().filter_map(|write| match write {
-        Write::Lease(id, lease) => Some((*id, *lease)),
+        StoreWrite::Lease(id, lease) => Some((*id, *lease)),
         _ => None,
     })
 }

@@ -18,7 +18,7 @@ const RETRY_TICKS: u32 = 3;
 const CONTEXT_BYTES: usize = 24;
 
 /// Batches the linearizable reads of one member into ReadIndex rounds.
-pub(super) struct ReadBarriers {
+pub(super) struct ReadIndexBatcher {
     /// The member id followed by a random number chosen at startup. The random part ensures that a response to a
     /// request from before a restart is ignored.
     requester_id: [u8; 16],
@@ -36,12 +36,12 @@ struct ReadIndexRound {
     ticks: u32,
 }
 
-impl ReadBarriers {
-    pub(super) fn new(member_id: u64, boot_nonce: u64) -> ReadBarriers {
+impl ReadIndexBatcher {
+    pub(super) fn new(member_id: u64, boot_nonce: u64) -> ReadIndexBatcher {
         let mut requester = [0; 16];
         requester[..8].copy_from_slice(&member_id.to_be_bytes());
         requester[8..].copy_from_slice(&boot_nonce.to_be_bytes());
-        ReadBarriers {
+        ReadIndexBatcher {
             requester_id: requester,
             contexts: 0,
             joining: Vec::new(),
@@ -76,7 +76,7 @@ impl ReadBarriers {
 
     /// Returns a unique context under which the leader registers a follower's ReadIndex request. It consists of a new
     /// prefix followed by the follower's own context, `request`.
-    pub(super) fn stamp(&mut self, request: &[u8]) -> Vec<u8> {
+    pub(super) fn context_for_follower_request(&mut self, request: &[u8]) -> Vec<u8> {
         let mut context = self.context();
         context.extend_from_slice(request);
         context
@@ -84,7 +84,7 @@ impl ReadBarriers {
 
     /// Handles a ReadIndex response. If `context` belongs to the outstanding round, with or without a prefix added by
     /// the leader, sends `index` to the round's callers. A late response to an earlier round is ignored.
-    pub(super) fn answered(&mut self, context: &[u8], index: u64) {
+    pub(super) fn handle_response(&mut self, context: &[u8], index: u64) {
         let Some(request) = self.own_request_number(context) else {
             return;
         };
@@ -142,28 +142,28 @@ mod tests {
     use super::*;
 
     #[test]
-    fn read_during_a_round_joins_the_next_round() {
-        let mut barriers = ReadBarriers::new(1, 2);
+    fn read_arriving_during_read_index_waits_for_the_next_read_index() {
+        let mut barriers = ReadIndexBatcher::new(1, 2);
         let (first, mut first_answer) = oneshot::channel();
         let (second, mut second_answer) = oneshot::channel();
         barriers.join(first);
         let round = barriers.begin().unwrap();
         barriers.join(second);
         assert_eq!(barriers.begin(), None);
-        barriers.answered(&round, 5);
+        barriers.handle_response(&round, 5);
         assert_eq!(first_answer.try_recv(), Ok(5));
         assert!(second_answer.try_recv().is_err());
         let next = barriers.begin().unwrap();
         assert_ne!(next, round);
-        barriers.answered(&round, 6);
+        barriers.handle_response(&round, 6);
         assert!(second_answer.try_recv().is_err());
-        barriers.answered(&next, 7);
+        barriers.handle_response(&next, 7);
         assert_eq!(second_answer.try_recv(), Ok(7));
     }
 
     #[test]
-    fn unanswered_round_is_retried_with_a_new_context() {
-        let mut barriers = ReadBarriers::new(1, 2);
+    fn unanswered_read_index_is_retried_with_a_new_context() {
+        let mut barriers = ReadIndexBatcher::new(1, 2);
         let (caller, _answer) = oneshot::channel();
         barriers.join(caller);
         let round = barriers.begin().unwrap();
@@ -175,53 +175,56 @@ mod tests {
     }
 
     #[test]
-    fn round_accepts_responses_to_its_retries_but_not_to_earlier_rounds() {
-        let mut barriers = ReadBarriers::new(1, 2);
+    fn read_index_accepts_responses_to_its_retries_but_not_stale_responses() {
+        let mut barriers = ReadIndexBatcher::new(1, 2);
         let (first, mut first_answer) = oneshot::channel();
         barriers.join(first);
         let round = barriers.begin().unwrap();
         let again = barriers.retry().unwrap();
-        barriers.answered(&again, 5);
+        barriers.handle_response(&again, 5);
         assert_eq!(first_answer.try_recv(), Ok(5));
         let (second, mut second_answer) = oneshot::channel();
         barriers.join(second);
         let next = barriers.begin().unwrap();
-        barriers.answered(&round, 6);
-        barriers.answered(&again, 6);
+        barriers.handle_response(&round, 6);
+        barriers.handle_response(&again, 6);
         assert!(second_answer.try_recv().is_err());
-        barriers.answered(&next, 7);
+        barriers.handle_response(&next, 7);
         assert_eq!(second_answer.try_recv(), Ok(7));
     }
 
     #[test]
-    fn leader_registers_duplicated_request_under_two_contexts() {
-        let mut requester = ReadBarriers::new(1, 2);
-        let mut leader = ReadBarriers::new(3, 4);
+    fn leader_gives_each_copy_of_a_duplicated_read_index_a_unique_context() {
+        let mut requester = ReadIndexBatcher::new(1, 2);
+        let mut leader = ReadIndexBatcher::new(3, 4);
         let (caller, mut answer) = oneshot::channel();
         requester.join(caller);
         let request = requester.begin().unwrap();
-        let (one, other) = (leader.stamp(&request), leader.stamp(&request));
+        let (one, other) = (
+            leader.context_for_follower_request(&request),
+            leader.context_for_follower_request(&request),
+        );
         assert_ne!(one, other);
-        leader.answered(&one, 5);
-        requester.answered(&one, 5);
+        leader.handle_response(&one, 5);
+        requester.handle_response(&one, 5);
         assert_eq!(answer.try_recv(), Ok(5));
     }
 
     #[test]
-    fn malformed_context_does_not_complete_a_round() {
-        let mut barriers = ReadBarriers::new(1, 2);
+    fn read_index_response_with_malformed_context_is_ignored() {
+        let mut barriers = ReadIndexBatcher::new(1, 2);
         let (caller, mut answer) = oneshot::channel();
         barriers.join(caller);
         let request = barriers.begin().unwrap();
         for context in [&[][..], &request[1..], &request[..23], &[7; 24]] {
-            barriers.answered(context, 5);
+            barriers.handle_response(context, 5);
         }
         assert!(answer.try_recv().is_err());
     }
 
     #[test]
-    fn round_without_waiting_callers_is_dropped() {
-        let mut barriers = ReadBarriers::new(1, 2);
+    fn read_index_is_abandoned_when_no_caller_waits_for_it() {
+        let mut barriers = ReadIndexBatcher::new(1, 2);
         let (caller, answer) = oneshot::channel();
         barriers.join(caller);
         barriers.begin().unwrap();

@@ -4,7 +4,7 @@
 
 use crate::pb::gatehousepb as pb;
 use crate::state::{Command, MemberOp, Op};
-use crate::wire::entry::{self, EntryError};
+use crate::wire::entry::{self, EntryDecodeError};
 use protobuf::Message as _;
 use raft::eraftpb::{ConfChangeSingle, ConfChangeType, ConfChangeV2, Entry, EntryType};
 
@@ -24,7 +24,7 @@ pub enum ProposalRejection {
 
 /// Outcome of the leader's attempt to append a proposal to its own log: accepted, dropped or rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum AppendResult {
+pub(super) enum ProposalAcceptance {
     /// The entry is in the leader's log.
     Accepted,
     /// The entry was definitely not appended and may be proposed again.
@@ -33,36 +33,40 @@ pub(super) enum AppendResult {
     Rejected(ProposalRejection),
 }
 
-impl From<AppendResult> for pb::ForwardedEntry {
-    fn from(appended: AppendResult) -> pb::ForwardedEntry {
+impl From<ProposalAcceptance> for pb::ForwardedEntry {
+    fn from(appended: ProposalAcceptance) -> pb::ForwardedEntry {
         let hindrance = match appended {
-            AppendResult::Accepted | AppendResult::Dropped => pb::MemberHindrance::None,
-            AppendResult::Rejected(ProposalRejection::Unhealthy) => pb::MemberHindrance::Unhealthy,
-            AppendResult::Rejected(ProposalRejection::LearnerLags) => {
+            ProposalAcceptance::Accepted | ProposalAcceptance::Dropped => pb::MemberHindrance::None,
+            ProposalAcceptance::Rejected(ProposalRejection::Unhealthy) => {
+                pb::MemberHindrance::Unhealthy
+            }
+            ProposalAcceptance::Rejected(ProposalRejection::LearnerLags) => {
                 pb::MemberHindrance::LearnerLags
             }
-            AppendResult::Rejected(ProposalRejection::OlderMembers) => {
+            ProposalAcceptance::Rejected(ProposalRejection::OlderMembers) => {
                 pb::MemberHindrance::OlderMembers
             }
         };
         pb::ForwardedEntry {
-            accepted: appended == AppendResult::Accepted,
+            accepted: appended == ProposalAcceptance::Accepted,
             hindrance: hindrance as i32,
         }
     }
 }
 
-impl From<pb::ForwardedEntry> for AppendResult {
-    fn from(entry: pb::ForwardedEntry) -> AppendResult {
+impl From<pb::ForwardedEntry> for ProposalAcceptance {
+    fn from(entry: pb::ForwardedEntry) -> ProposalAcceptance {
         match entry.hindrance() {
-            pb::MemberHindrance::None if entry.accepted => AppendResult::Accepted,
-            pb::MemberHindrance::None => AppendResult::Dropped,
-            pb::MemberHindrance::Unhealthy => AppendResult::Rejected(ProposalRejection::Unhealthy),
+            pb::MemberHindrance::None if entry.accepted => ProposalAcceptance::Accepted,
+            pb::MemberHindrance::None => ProposalAcceptance::Dropped,
+            pb::MemberHindrance::Unhealthy => {
+                ProposalAcceptance::Rejected(ProposalRejection::Unhealthy)
+            }
             pb::MemberHindrance::LearnerLags => {
-                AppendResult::Rejected(ProposalRejection::LearnerLags)
+                ProposalAcceptance::Rejected(ProposalRejection::LearnerLags)
             }
             pb::MemberHindrance::OlderMembers => {
-                AppendResult::Rejected(ProposalRejection::OlderMembers)
+                ProposalAcceptance::Rejected(ProposalRejection::OlderMembers)
             }
         }
     }
@@ -87,12 +91,12 @@ pub(super) fn conf_change(op: &Op) -> Option<ConfChangeV2> {
 }
 
 /// Decodes the command in a normal or conf change entry. Returns `None` for an entry that raft created itself.
-pub(in crate::node) fn command_in(entry: &Entry) -> Result<Option<Command>, EntryError> {
+pub(in crate::node) fn command_in(entry: &Entry) -> Result<Option<Command>, EntryDecodeError> {
     let payload = match entry.get_entry_type() {
         EntryType::EntryNormal => entry.data.clone(),
         EntryType::EntryConfChange | EntryType::EntryConfChangeV2 => {
             let change = ConfChangeV2::parse_from_carllerche_bytes(&entry.data);
-            let malformed = |cause: protobuf::ProtobufError| EntryError::Malformed {
+            let malformed = |cause: protobuf::ProtobufError| EntryDecodeError::Malformed {
                 what: cause.to_string(),
             };
             change.map_err(malformed)?.context

@@ -2,7 +2,7 @@
 //! A digest covers every entry up to its index and the entry's effects on keys, leases, users, roles, tokens and
 //! members. Members with equal digests therefore have equal states.
 
-use crate::state::Meta;
+use crate::state::StateMeta;
 use std::collections::VecDeque;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
@@ -13,23 +13,23 @@ const DIGESTS_MAX: usize = 1 << 16;
 /// Hashes of the replicated state after each recently applied log entry. The event loop writes them, and corruption
 /// checks read them.
 #[derive(Debug)]
-pub(super) struct Digests(Mutex<RecentDigests>);
+pub(super) struct StateDigestHistory(Mutex<RecentStateDigests>);
 
 #[derive(Debug)]
-struct RecentDigests {
+struct RecentStateDigests {
     /// Log index of the newest digest.
     last: u64,
     digests: VecDeque<u64>,
 }
 
-impl Digests {
+impl StateDigestHistory {
     /// Creates a history whose only item is the state digest in `meta`, at the applied index in `meta`.
-    pub(super) fn new(meta: &Meta) -> Digests {
-        Digests(Mutex::new(RecentDigests::new(meta)))
+    pub(super) fn new(meta: &StateMeta) -> StateDigestHistory {
+        StateDigestHistory(Mutex::new(RecentStateDigests::new(meta)))
     }
 
     /// Records the state digest in `meta`. It is called after each applied log entry.
-    pub(super) fn applied(&self, meta: &Meta) {
+    pub(super) fn applied(&self, meta: &StateMeta) {
         let mut recent = self.lock();
         recent.last = meta.applied_index;
         if recent.digests.len() == DIGESTS_MAX {
@@ -39,8 +39,8 @@ impl Digests {
     }
 
     /// Resets the digest history after a raft snapshot has replaced the state.
-    pub(super) fn installed(&self, meta: &Meta) {
-        *self.lock() = RecentDigests::new(meta);
+    pub(super) fn installed(&self, meta: &StateMeta) {
+        *self.lock() = RecentStateDigests::new(meta);
     }
 
     /// Returns the state digest as of the log entry at `index`, if it is still kept.
@@ -51,15 +51,15 @@ impl Digests {
         recent.digests.get(at).copied()
     }
 
-    fn lock(&self) -> MutexGuard<'_, RecentDigests> {
+    fn lock(&self) -> MutexGuard<'_, RecentStateDigests> {
         // Poisoning is ignored: only an allocation failure can panic in the middle of an update.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl RecentDigests {
-    fn new(meta: &Meta) -> RecentDigests {
-        RecentDigests {
+impl RecentStateDigests {
+    fn new(meta: &StateMeta) -> RecentStateDigests {
+        RecentStateDigests {
             last: meta.applied_index,
             digests: VecDeque::from([meta.digest]),
         }
@@ -70,17 +70,17 @@ impl RecentDigests {
 mod tests {
     use super::*;
 
-    fn meta_at(applied_index: u64) -> Meta {
-        Meta {
+    fn meta_at(applied_index: u64) -> StateMeta {
+        StateMeta {
             applied_index,
             digest: applied_index * 10,
-            ..Meta::default()
+            ..StateMeta::default()
         }
     }
 
     #[test]
-    fn only_the_most_recent_digests_are_kept() {
-        let digests = Digests::new(&meta_at(7));
+    fn only_the_most_recent_state_digests_are_kept() {
+        let digests = StateDigestHistory::new(&meta_at(7));
         digests.applied(&meta_at(8));
         let known = [6, 7, 8, 9].map(|index| digests.at(index));
         assert_eq!(known, [None, Some(70), Some(80), None]);

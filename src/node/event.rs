@@ -1,10 +1,10 @@
 //! Input events of the event loop.
 
-use super::conf_change::{AppendResult, ProposalRejection};
+use super::conf_change::{ProposalAcceptance, ProposalRejection};
 use super::proposal::Proposal;
 use crate::pb::gatehousepb as pb;
 use crate::state::{State, Version};
-use crate::storage::Snapshot;
+use crate::storage::StoreSnapshot;
 use bytes::Bytes;
 use raft::eraftpb::Message;
 use tokio::sync::oneshot;
@@ -84,7 +84,7 @@ pub(super) enum LoopEvent {
         caller: oneshot::Sender<()>,
     },
     /// A client requests a backup.
-    Backup(oneshot::Sender<(State, Snapshot)>),
+    Backup(oneshot::Sender<(State, StoreSnapshot)>),
     /// Compares the in-memory state with the state that a restart would load from the store, as a consistency check.
     #[cfg(simulated)]
     CompareDerived,
@@ -101,5 +101,5 @@ pub(super) struct ForwardedProposal {
     /// Minimum cluster version that the entry requires.
     pub(super) required_version: Version,
     /// Channel that reports whether the proposal was appended to the leader's log.
-    pub(super) answer: oneshot::Sender<AppendResult>,
+    pub(super) answer: oneshot::Sender<ProposalAcceptance>,
 }

@@ -2,7 +2,7 @@
 
 use crate::state::{ValueError, Version};
 use crate::storage::{RestoreError, StorageError};
-use crate::wire::entry::EntryError;
+use crate::wire::entry::EntryDecodeError;
 use std::io;
 
 /// A fatal error of a member, at startup or later. Everything that the member has acknowledged is durable, and it can
@@ -37,7 +37,7 @@ pub enum MemberError {
         index: u64,
         /// The decoding error.
         #[source]
-        cause: EntryError,
+        cause: EntryDecodeError,
     },
     /// The member has been removed from the cluster. This is not a fault, but the member can never start again.
     #[error(

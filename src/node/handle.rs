@@ -1,15 +1,15 @@
 //! The handle through which the rest of the server uses a running member.
 
 use super::conf_change::{ProposalRejection, conf_change};
-use super::digests::Digests;
+use super::digests::StateDigestHistory;
 use super::event::LoopEvent;
-use super::lease::LeaseClock;
+use super::lease::SharedLeaseDeadlines;
 use super::proposal::send_state::ProposalSendState;
-use super::proposal::{Proposal, ProposalOutcome, RequestIds};
-use super::startup::Startup;
-use super::token::uses::TokenUses;
+use super::proposal::{Proposal, ProposalOutcome, RequestIdGenerator};
+use super::startup::StartupCatchUp;
+use super::token::uses::RecentlyUsedTokens;
 use super::versions::{needs_newer_cluster, required_cluster_version};
-use super::{NodeStatus, View, Watches};
+use super::{NodeStatus, OpenWatches, ReadView};
 use crate::config::{Config, REQUEST_BYTES_MAX};
 use crate::metrics::MemberMetrics;
 use crate::observer::Observer;
@@ -17,7 +17,7 @@ use crate::platform::{BackgroundPool, Clock, WatchedValue};
 use crate::state::{
     Alarm, AlarmChange, Caller, Command, MemberOp, MemberPublish, Op, State, TokenKey, Version,
 };
-use crate::storage::Backup;
+use crate::storage::BackupStream;
 use crate::wire::entry;
 use bytes::Bytes;
 use std::sync::Arc;
@@ -42,10 +42,10 @@ struct NodeInner {
     config: Config,
     observer: Arc<dyn Observer>,
     events: mpsc::Sender<LoopEvent>,
-    view: WatchedValue<Arc<View>>,
+    view: WatchedValue<Arc<ReadView>>,
     status: watch::Receiver<NodeStatus>,
     common: SharedNodeState,
-    startup: Startup,
+    startup: StartupCatchUp,
     proposals: Semaphore,
     reads: Semaphore,
 }
@@ -53,11 +53,11 @@ struct NodeInner {
 /// State that request handlers and the event loop share directly, without passing events.
 #[derive(Clone)]
 pub(super) struct SharedNodeState {
-    pub(super) request_ids: Arc<RequestIds>,
-    pub(super) token_uses: Arc<TokenUses>,
-    pub(super) lease_clock: Arc<LeaseClock>,
-    pub(super) watches: Arc<Watches>,
-    pub(super) digests: Arc<Digests>,
+    pub(super) request_ids: Arc<RequestIdGenerator>,
+    pub(super) token_uses: Arc<RecentlyUsedTokens>,
+    pub(super) lease_clock: Arc<SharedLeaseDeadlines>,
+    pub(super) watches: Arc<OpenWatches>,
+    pub(super) digests: Arc<StateDigestHistory>,
     pub(super) metrics: Arc<MemberMetrics>,
     /// This member's version.
     pub(super) version: Version,
@@ -74,18 +74,18 @@ impl SharedNodeState {
     pub(super) fn new(
         config: &Config,
         version: Version,
-        first: Arc<View>,
+        first: Arc<ReadView>,
         boot_nonce: u64,
         clock: &Clock,
         defragments: WatchedValue<bool>,
     ) -> SharedNodeState {
         let state = &first.state;
         SharedNodeState {
-            request_ids: Arc::new(RequestIds::from(boot_nonce)),
+            request_ids: Arc::new(RequestIdGenerator::from(boot_nonce)),
             token_uses: Arc::default(),
-            lease_clock: Arc::new(LeaseClock::new(clock.clone(), state)),
-            digests: Arc::new(Digests::new(&state.meta())),
-            watches: Arc::new(Watches::new(first, config.watch.rechecks)),
+            lease_clock: Arc::new(SharedLeaseDeadlines::new(clock.clone(), state)),
+            digests: Arc::new(StateDigestHistory::new(&state.meta())),
+            watches: Arc::new(OpenWatches::new(first, config.watch.rechecks)),
             metrics: Arc::default(),
             version,
             is_defragmenting: defragments,
@@ -137,10 +137,10 @@ impl Node {
         config: Config,
         observer: Arc<dyn Observer>,
         events: mpsc::Sender<LoopEvent>,
-        view: WatchedValue<Arc<View>>,
+        view: WatchedValue<Arc<ReadView>>,
         status: watch::Receiver<NodeStatus>,
         common: SharedNodeState,
-        startup: Startup,
+        startup: StartupCatchUp,
     ) -> Node {
         Node {
             inner: Arc::new(NodeInner {
@@ -178,7 +178,7 @@ impl Node {
     }
 
     /// Returns a read-only snapshot of this member's latest applied state. It may lag behind the cluster.
-    pub fn view(&self) -> Arc<View> {
+    pub fn view(&self) -> Arc<ReadView> {
         self.inner.view.get()
     }
 
@@ -218,14 +218,14 @@ impl Node {
     }
 
     /// Returns the registry of the member's open watches.
-    pub fn watches(&self) -> &Arc<Watches> {
+    pub fn watches(&self) -> &Arc<OpenWatches> {
         &self.inner.common.watches
     }
 
     /// Returns the remaining time of lease `id` by this member's clock, or `None` if the member does not know the
     /// lease.
     pub fn lease_time_left(&self, id: i64) -> Option<Duration> {
-        self.inner.common.lease_clock.left(id)
+        self.inner.common.lease_clock.remaining_time(id)
     }
 
     /// Waits for a linearizable read point, and returns a state snapshot that contains every write acknowledged before
@@ -233,7 +233,7 @@ impl Node {
     ///
     /// # Errors
     /// Returns the errors of [`Node::read_index`], or [`NodeError::WaitTimeout`] if the index is not applied in time.
-    pub async fn barrier(&self, deadline: Instant) -> Result<Arc<View>, NodeError> {
+    pub async fn barrier(&self, deadline: Instant) -> Result<Arc<ReadView>, NodeError> {
         let index = self.read_index(deadline).await?;
         let view = self.wait_applied(index, deadline).await?;
         self.inner.startup.finish();
@@ -246,7 +246,7 @@ impl Node {
     pub(crate) async fn linearizable_view(
         &self,
         deadline: Instant,
-    ) -> Result<Arc<View>, NodeError> {
+    ) -> Result<Arc<ReadView>, NodeError> {
         let index = self.inner.common.sole_index.load(Ordering::Acquire);
         if index == 0 || self.inner.events.is_closed() {
             return self.barrier(deadline).await;
@@ -255,7 +255,7 @@ impl Node {
     }
 
     /// Whether the member has caught up enough since its start to serve requests from its local state (see
-    /// [`Startup`]). Once true, it stays true.
+    /// [`StartupCatchUp`]). Once true, it stays true.
     pub(crate) fn has_caught_up(&self) -> bool {
         let startup = &self.inner.startup;
         if !startup.is_finished() && startup.has_replayed(&self.view(), self.config()) {
@@ -308,7 +308,7 @@ impl Node {
         &self,
         index: u64,
         deadline: Instant,
-    ) -> Result<Arc<View>, NodeError> {
+    ) -> Result<Arc<ReadView>, NodeError> {
         let reached = self
             .inner
             .view
@@ -324,8 +324,8 @@ impl Node {
     /// is tested first. Returns `None` if the member stops before then.
     pub async fn wait_for_view(
         &self,
-        mut predicate: impl FnMut(&View) -> bool,
-    ) -> Option<Arc<View>> {
+        mut predicate: impl FnMut(&ReadView) -> bool,
+    ) -> Option<Arc<ReadView>> {
         self.inner.view.wait_for(|view| predicate(view)).await
     }
 
@@ -339,14 +339,14 @@ impl Node {
         &self,
         deadline: Instant,
         background: &BackgroundPool,
-    ) -> Result<(State, Backup), NodeError> {
+    ) -> Result<(State, BackupStream), NodeError> {
         let (caller, snapshot) = oneshot::channel();
         self.submit(LoopEvent::Backup(caller))?;
         let snapshot = timeout_at(deadline, snapshot)
             .await
             .ok_or(NodeError::Timeout)?;
         let (state, snapshot) = snapshot.map_err(|_| NodeError::Stopped)?;
-        let backup = background.run(|| Backup::new(snapshot)).await;
+        let backup = background.run(|| BackupStream::new(snapshot)).await;
         let backup = backup.map_err(|_| NodeError::Stopped)?;
         Ok((state, backup.map_err(|_| NodeError::Stopped)?))
     }

@@ -1,32 +1,32 @@
 //! Starts a member: opens its store, restores its state and spawns the event loop.
 
 use super::apply::Applier;
-use super::barriers::ReadBarriers;
+use super::barriers::ReadIndexBatcher;
 use super::compaction::AutoCompactor;
 use super::corruption_check::CorruptionChecker;
 use super::event_loop::{APPEND_BYTES_MAX, DeferredWork, EventLoop};
 use super::failure::MemberError;
 use super::handle::SharedNodeState;
 use super::join;
-use super::lease::LeaseKeeper;
+use super::lease::LeaseExpirer;
 use super::log::RaftLogStore;
 use super::open_store::open;
 use super::peer::PeerTransport;
 use super::proposal::ProposalTracker;
 use super::snapshot::inbox::SnapshotInbox;
 use super::snapshot::offers::SnapshotOffers;
-use super::startup::Startup;
-use super::ticker::Ticker;
-use super::token::TokenKeeper;
-use super::versions::keeper::VersionKeeper;
-use super::{Node, NodeStatus, PeerService, View};
+use super::startup::StartupCatchUp;
+use super::ticker::RaftTicker;
+use super::token::TokenLifetimeManager;
+use super::versions::keeper::ClusterVersionUpgrader;
+use super::{Node, NodeStatus, PeerService, ReadView};
 use crate::config::{Config, VersionConfig};
 use crate::observer::{ObservedEvent, Observer};
 use crate::planted::{Bug, planted};
 use crate::platform::{
     ClientTls, Clock, Disk, blocking, random_u64, release_memory, spawn_on_own_thread, watched,
 };
-use crate::state::{Image, State};
+use crate::state::{State, StateImage};
 use crate::storage::{CommitCounter, Durability, LoadedStore, Storage, StorageError};
 use raft::RawNode;
 use std::sync::Arc;
@@ -143,12 +143,12 @@ impl RunningMember {
             applier,
             inbox: SnapshotInbox::new(config.member_id),
             proposals: ProposalTracker::default(),
-            barriers: ReadBarriers::new(config.member_id, boot_nonce),
+            barriers: ReadIndexBatcher::new(config.member_id, boot_nonce),
             peers,
-            ticker: Ticker::new(clock.clone(), config.heartbeat),
+            ticker: RaftTicker::new(clock.clone(), config.heartbeat),
             token_keeper: token_keeper(&config, &clock, &common),
-            lease_keeper: LeaseKeeper::new(&config, &common.lease_clock, &common.request_ids),
-            version_keeper: VersionKeeper::new(own, &config, &common.request_ids),
+            lease_keeper: LeaseExpirer::new(&config, &common.lease_clock, &common.request_ids),
+            version_keeper: ClusterVersionUpgrader::new(own, &config, &common.request_ids),
             watches: Arc::clone(&common.watches),
             queue,
             stop,
@@ -164,7 +164,7 @@ impl RunningMember {
             deferred: DeferredWork::default(),
         };
         let peers = PeerService::new(&config, views.clone(), &common, events.clone());
-        let startup = Startup::new(loaded.last_index);
+        let startup = StartupCatchUp::new(loaded.last_index);
         let node = Node::new(config, observer, events, views, statuses, common, startup);
         Ok(RunningMember {
             comparison: CorruptionChecker::new(node.clone(), peer_tls),
@@ -188,14 +188,14 @@ fn first_status(storage: &Storage, term: u64, last_index: u64, applied_index: u6
     }
 }
 
-fn token_keeper(config: &Config, clock: &Clock, common: &SharedNodeState) -> TokenKeeper {
+fn token_keeper(config: &Config, clock: &Clock, common: &SharedNodeState) -> TokenLifetimeManager {
     let (uses, request_ids) = (&common.token_uses, &common.request_ids);
-    TokenKeeper::new(config, clock.clone(), uses, request_ids)
+    TokenLifetimeManager::new(config, clock.clone(), uses, request_ids)
 }
 
-fn first_view(state: &State, term: u64, storage: &Storage) -> Result<Arc<View>, MemberError> {
+fn first_view(state: &State, term: u64, storage: &Storage) -> Result<Arc<ReadView>, MemberError> {
     let (state, values) = (state.clone(), storage.reader()?);
-    Ok(Arc::new(View {
+    Ok(Arc::new(ReadView {
         state,
         term,
         values,
@@ -203,7 +203,7 @@ fn first_view(state: &State, term: u64, storage: &Storage) -> Result<Arc<View>, 
 }
 
 /// Builds the in-memory state, including all derived data, from the records (`image`) that were loaded from the store.
-fn restore(storage: &Storage, mut image: Image, created: bool) -> Result<State, MemberError> {
+fn restore(storage: &Storage, mut image: StateImage, created: bool) -> Result<State, MemberError> {
     if planted(Bug::EnabledFlagLostOnBoot) {
         image.meta.auth_enabled = false;
     }

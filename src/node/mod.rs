@@ -3,7 +3,7 @@
 //!
 //! A request enters through [`Node`], which passes it to the event loop ([`event_loop`]) and waits for the result. Only
 //! the loop touches raft and the state. It publishes two values that other tasks can watch: a read-only state snapshot
-//! ([`View`]) and the [`NodeStatus`]. This module makes no authorisation decisions.
+//! ([`ReadView`]) and the [`NodeStatus`]. This module makes no authorisation decisions.
 
 mod apply;
 mod barriers;
@@ -33,8 +33,8 @@ mod watch;
 #[cfg(test)]
 mod tests;
 
-pub use crate::storage::Backup;
-pub use crate::wire::entry::EntryError;
+pub use crate::storage::BackupStream;
+pub use crate::wire::entry::EntryDecodeError;
 pub use compaction::AutoCompactor;
 pub use conf_change::ProposalRejection;
 pub use corruption_check::CorruptionChecker;
@@ -47,8 +47,8 @@ pub use peer::timeouts::PEER_KEEPALIVE;
 pub(crate) use peer::timeouts::PeerTimeouts;
 pub use proposal::ProposalOutcome;
 pub use snapshot::offline_backup::back_up;
-pub use snapshot::restore::{NewMember, restore};
-pub use view::{NodeStatus, View};
-pub use watch::{WatchStream, WatchUpdate, Watches};
+pub use snapshot::restore::{RestoredMemberConfig, restore};
+pub use view::{NodeStatus, ReadView};
+pub use watch::{OpenWatches, WatchStream, WatchUpdate};
 
 pub use crate::deprecated::node::*;

@@ -4,7 +4,7 @@ use super::failure::MemberError;
 use crate::config::{Config, Member as ConfigMember, VersionConfig};
 use crate::planted::{Bug, planted};
 use crate::platform::{Disk, blocking};
-use crate::state::{Image, MemberRecord, State, Version};
+use crate::state::{MemberRecord, State, StateImage, Version};
 use crate::storage::{CommitCounter, LoadedStore, Storage, StoreIdentity};
 
 /// Size of redb's cache, in bytes. It is small in simulations, which run many members with small stores in one process.
@@ -67,7 +67,7 @@ pub(super) async fn open_as(
 
 /// Deliberately planted bug: if a compaction is unfinished at startup, resets the store's revision to that of the
 /// newest key version that survives the compaction.
-fn planted_derive_revision_from_live_versions(image: &mut Image) {
+fn planted_derive_revision_from_live_versions(image: &mut StateImage) {
     let kept = State::restore(image.clone()).image().history;
     if kept.len() < image.history.len() {
         let compacted = image.meta.compact_revision;

@@ -8,25 +8,25 @@
 //!   because only entries that are synced to disk are applied.
 //! - It has completed a ReadIndex and applied up to it. This is the only option for a member that has never caught up.
 
-use super::View;
+use super::ReadView;
 use crate::config::Config;
 use crate::planted::{Bug, planted};
 use std::sync::atomic::{AtomicBool, Ordering};
 
 /// Tracks whether a starting member has caught up enough to serve from its local state.
-pub(super) struct Startup {
+pub(super) struct StartupCatchUp {
     /// Last log index at start; 0 for a member without data.
     log_end: u64,
     has_caught_up: AtomicBool,
 }
 
-impl Startup {
-    pub(super) fn new(log_end: u64) -> Startup {
+impl StartupCatchUp {
+    pub(super) fn new(log_end: u64) -> StartupCatchUp {
         let planted_skips_wait = match log_end {
             0 => planted(Bug::ServesWhileStartingB),
             _ => planted(Bug::ServesWhileStartingA),
         };
-        Startup {
+        StartupCatchUp {
             log_end,
             has_caught_up: AtomicBool::new(planted_skips_wait),
         }
@@ -43,7 +43,7 @@ impl Startup {
 
     /// Whether the state snapshot `view` shows that the member has replayed the whole log that it started with, and had
     /// caught up before. If so, the member may serve without a ReadIndex.
-    pub(super) fn has_replayed(&self, view: &View, config: &Config) -> bool {
+    pub(super) fn has_replayed(&self, view: &ReadView, config: &Config) -> bool {
         self.log_end > 0 && view.applied_index() >= self.log_end && has_published(view, config)
     }
 }
@@ -51,7 +51,7 @@ impl Startup {
 /// Whether the replicated state contains this member's name and client URLs. A member proposes them only after its
 /// first ReadIndex ([`Node::introduce`](super::Node::introduce)), so their presence proves that it has caught up at
 /// least once.
-fn has_published(view: &View, config: &Config) -> bool {
+fn has_published(view: &ReadView, config: &Config) -> bool {
     view.state.member(config.member_id).is_some_and(|own| {
         !own.name.is_empty() && (!own.client_urls.is_empty() || config.advertise_client.is_empty())
     })

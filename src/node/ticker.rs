@@ -1,29 +1,29 @@
 //! Generates raft ticks from the member's own clock, which may run fast or slow.
 
-use crate::platform::{Clock, Sleep, random_bytes};
+use crate::platform::{Clock, SingleTimerSleep, random_bytes};
 use std::time::Duration;
 use tokio::time::Instant;
 
-pub(super) struct Ticker {
+pub(super) struct RaftTicker {
     clock: Clock,
     period: Duration,
     /// Time of the next tick, on the member's clock.
     next: Duration,
-    timer: Sleep,
+    timer: SingleTimerSleep,
 }
 
-impl Ticker {
-    pub(super) fn new(clock: Clock, period: Duration) -> Ticker {
+impl RaftTicker {
+    pub(super) fn new(clock: Clock, period: Duration) -> RaftTicker {
         // Start at a random offset within the period. Otherwise members that boot together would tick together, and two
         // with the same randomised election timeout would campaign at the same instant.
         let first =
             period.mul_f64(f64::from(u32::from_be_bytes(random_bytes())) / f64::from(u32::MAX));
         let next = clock.mono() + first;
-        Ticker {
+        RaftTicker {
             clock,
             period,
             next,
-            timer: Sleep::new(first),
+            timer: SingleTimerSleep::new(first),
         }
     }
 

@@ -1,21 +1,21 @@
 //! Values that the event loop publishes: a read-only state snapshot for readers, and the node's status.
 
 use crate::state::State;
-use crate::storage::Reader;
+use crate::storage::KvValueReader;
 
 /// A consistent, read-only snapshot of the state and the stored values at one applied index.
 #[derive(Debug)]
-pub struct View {
+pub struct ReadView {
     /// Replicated state as of this snapshot's applied index.
     pub state: State,
     /// Raft term at the time this snapshot was published, for response headers.
     pub term: u64,
     /// Reader for the stored values as of this snapshot's applied index. While it is held, the store cannot reuse the
     /// space of data that has changed since.
-    pub values: Reader,
+    pub values: KvValueReader,
 }
 
-impl View {
+impl ReadView {
     /// Returns the index of the last log entry that this state snapshot includes.
     pub fn applied_index(&self) -> u64 {
         self.state.meta().applied_index

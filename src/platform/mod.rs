@@ -53,12 +53,12 @@ pub use blocking::blocking;
 #[doc(hidden)]
 pub use dedicated_thread::spawn_on_own_thread;
 #[doc(hidden)]
-pub use disk::{Backend, REGISTER_BYTES, REPLACE, Register, Slot};
+pub use disk::{CommitRegister, CommitRegisterSlot, DiskFile, REGISTER_BYTES, REPLACE};
 #[doc(hidden)]
 pub use net::{
-    CommonName, Executor, Io, Listener, MAX_CONCURRENT_STREAMS, ResponseBody, SHUTDOWN_GRACE,
-    ServeOptions, Timer, UNSENT, bind, deadline, grpc_timeout, is_unsent, serve, serve_for_now,
-    with_deadline,
+    CommonName, FlushFilterStream, HyperExecutor, HyperTimer, Listener, MAX_CONCURRENT_STREAMS,
+    ResponseBody, SHUTDOWN_GRACE, ServeOptions, UNSENT, bind, deadline, grpc_timeout, is_unsent,
+    serve, serve_for_now, with_deadline,
 };
 #[cfg(not(simulated))]
 #[doc(hidden)]
@@ -70,17 +70,17 @@ pub use read_ahead::read_ahead;
 #[doc(hidden)]
 pub use time::rfc3339;
 #[doc(hidden)]
-pub use traffic::Traffic;
+pub use traffic::TrafficCounters;
 #[doc(hidden)]
-pub use watched_value::{ValueSetter, WatchedValue, watched};
+pub use watched_value::{WatchedValue, WatchedValueSetter, watched};
 #[doc(hidden)]
-pub use workers::{BackgroundPool, WorkError, Workers};
+pub use workers::{BackgroundPool, WorkerPool, WorkerPoolError};
 
 pub(crate) use cost::charge_rows;
 pub(crate) use memory::release_memory;
 #[cfg(all(test, simulated))]
 pub(crate) use tests::simulate;
-pub(crate) use time::Sleep;
+pub(crate) use time::SingleTimerSleep;
 
 #[doc(hidden)]
 pub use crate::deprecated::platform::*;

@@ -46,7 +46,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn items_arrive_in_order_until_the_consumer_fails() {
+    fn read_ahead_delivers_items_in_order_until_the_consumer_fails() {
         let mut numbers = 0..1_000;
         let mut taken = Vec::new();
         let all = read_ahead(

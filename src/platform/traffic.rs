@@ -9,12 +9,12 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 /// Counters of the bytes that a set of connections has sent and received on the wire.
 #[derive(Debug, Default)]
-pub struct Traffic {
+pub struct TrafficCounters {
     received: AtomicU64,
     sent: AtomicU64,
 }
 
-impl Traffic {
+impl TrafficCounters {
     /// Returns the total number of bytes received.
     pub fn received(&self) -> u64 {
         self.received.load(Ordering::Relaxed)
@@ -26,14 +26,14 @@ impl Traffic {
     }
 }
 
-/// A stream that adds the bytes it reads and writes to a `Traffic` counter.
+/// A stream that adds the bytes it reads and writes to a `TrafficCounters` counter.
 pub(in crate::platform) struct CountingStream<S> {
     stream: S,
-    traffic: Arc<Traffic>,
+    traffic: Arc<TrafficCounters>,
 }
 
 impl<S> CountingStream<S> {
-    pub(in crate::platform) fn new(stream: S, traffic: Arc<Traffic>) -> CountingStream<S> {
+    pub(in crate::platform) fn new(stream: S, traffic: Arc<TrafficCounters>) -> CountingStream<S> {
         CountingStream { stream, traffic }
     }
 

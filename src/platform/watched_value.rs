@@ -12,7 +12,7 @@ use tokio::sync::Notify;
 /// The writing half of a `WatchedValue`, like tokio's `watch::Sender`. When it is dropped, pending
 /// [`WatchedValue::wait_for`] calls return `None`.
 #[derive(Debug)]
-pub struct ValueSetter<T>(Arc<WatchedValueInner<T>>);
+pub struct WatchedValueSetter<T>(Arc<WatchedValueInner<T>>);
 
 /// A shared value whose changes can be awaited, like tokio's `watch::Receiver`. Clones observe the same value.
 #[derive(Debug)]
@@ -26,16 +26,19 @@ struct WatchedValueInner<T> {
 }
 
 /// Creates a watched value and returns its writing and reading halves.
-pub fn watched<T: Clone>(value: T) -> (ValueSetter<T>, WatchedValue<T>) {
+pub fn watched<T: Clone>(value: T) -> (WatchedValueSetter<T>, WatchedValue<T>) {
     let shared = Arc::new(WatchedValueInner {
         value: Mutex::new(value),
         closed: AtomicBool::new(false),
         changed: Notify::new(),
     });
-    (ValueSetter(Arc::clone(&shared)), WatchedValue(shared))
+    (
+        WatchedValueSetter(Arc::clone(&shared)),
+        WatchedValue(shared),
+    )
 }
 
-impl<T> ValueSetter<T> {
+impl<T> WatchedValueSetter<T> {
     /// Sets the value and wakes all waiters.
     pub fn set(&self, value: T) {
         // Drop the old value after releasing the lock, because the drop may be expensive.
@@ -45,14 +48,14 @@ impl<T> ValueSetter<T> {
     }
 }
 
-impl<T: Clone> ValueSetter<T> {
+impl<T: Clone> WatchedValueSetter<T> {
     /// Returns a new reader of the value.
     pub fn watched(&self) -> WatchedValue<T> {
         WatchedValue(Arc::clone(&self.0))
     }
 }
 
-impl<T> Drop for ValueSetter<T> {
+impl<T> Drop for WatchedValueSetter<T> {
     fn drop(&mut self) {
         self.0.closed.store(true, Ordering::Release);
         self.0.changed.notify_waiters();
@@ -110,7 +113,7 @@ mod tests {
     use std::time::Duration;
 
     #[madsim::test]
-    async fn waiter_gets_matching_value_or_none_once_setter_is_dropped() {
+    async fn wait_for_returns_matching_value_or_none_if_the_writer_is_dropped() {
         let (setter, value) = watched(1);
         assert_eq!(value.wait_for(|value| *value == 1).await, Some(1));
         let waiting = tokio::spawn({
@@ -158,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn wake_order_depends_only_on_the_seed() {
+    fn wake_up_order_of_waiters_depends_only_on_the_seed() {
         let first = wake_order();
         assert_eq!(first.len(), 10);
         for _ in 0..5 {

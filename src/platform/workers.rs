@@ -13,7 +13,7 @@ const WAITING_PER_WORKER_MAX: usize = 64;
 
 /// The reason why a job submitted to a worker pool produced no result.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum WorkError {
+pub enum WorkerPoolError {
     /// Too many callers are already waiting.
     #[error("too many requests")]
     TooMany,
@@ -26,7 +26,7 @@ pub enum WorkError {
 }
 
 /// A pool for CPU-heavy jobs such as password hashing. It limits both the running jobs and the waiting callers.
-pub struct Workers {
+pub struct WorkerPool {
     /// One permit per worker.
     workers: Arc<Semaphore>,
     /// One permit per caller, whether its job is running or waiting.
@@ -34,14 +34,14 @@ pub struct Workers {
     threads: imp::WorkerThreads,
 }
 
-impl Workers {
+impl WorkerPool {
     /// Creates a pool that runs up to `workers` jobs at a time. A value of 0 is treated as 1.
-    pub fn new(workers: usize) -> Workers {
+    pub fn new(workers: usize) -> WorkerPool {
         let workers = workers.max(1);
         let callers = workers
             .saturating_mul(1 + WAITING_PER_WORKER_MAX)
             .min(Semaphore::MAX_PERMITS);
-        Workers {
+        WorkerPool {
             workers: Arc::new(Semaphore::new(workers.min(Semaphore::MAX_PERMITS))),
             callers: Semaphore::new(callers),
             threads: imp::WorkerThreads::new(),
@@ -51,18 +51,21 @@ impl Workers {
     /// Runs `job` on a worker.
     ///
     /// # Errors
-    /// Returns [`WorkError::TooMany`] if too many callers are waiting, and [`WorkError::Timeout`] if the job has not
+    /// Returns [`WorkerPoolError::TooMany`] if too many callers are waiting, and [`WorkerPoolError::Timeout`] if the job has not
     /// finished by `deadline`.
     pub async fn run<T: Send + 'static>(
         &self,
         deadline: Instant,
         job: impl FnOnce() -> T + Send + 'static,
-    ) -> Result<T, WorkError> {
-        let _caller = self.callers.try_acquire().map_err(|_| WorkError::TooMany)?;
+    ) -> Result<T, WorkerPoolError> {
+        let _caller = self
+            .callers
+            .try_acquire()
+            .map_err(|_| WorkerPoolError::TooMany)?;
         let workers = Arc::clone(&self.workers);
         let done = async {
             let worker = workers.acquire_owned().await;
-            let worker = worker.map_err(|error| WorkError::Died(error.to_string()))?;
+            let worker = worker.map_err(|error| WorkerPoolError::Died(error.to_string()))?;
             imp::simulate_job_time().await;
             // The job owns the permit. Cancelling the caller cannot stop a running job, so the worker stays busy.
             let work = move || {
@@ -73,7 +76,9 @@ impl Workers {
             self.threads.run(work).await
         };
         let left = deadline.saturating_duration_since(Instant::now());
-        timeout(left, done).await.map_err(|_| WorkError::Timeout)?
+        timeout(left, done)
+            .await
+            .map_err(|_| WorkerPoolError::Timeout)?
     }
 }
 
@@ -90,18 +95,18 @@ impl BackgroundPool {
     /// Runs `work` on a low-priority thread.
     ///
     /// # Errors
-    /// Returns [`WorkError::Died`] if `work` panics.
+    /// Returns [`WorkerPoolError::Died`] if `work` panics.
     pub async fn run<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> T + Send + 'static,
-    ) -> Result<T, WorkError> {
+    ) -> Result<T, WorkerPoolError> {
         self.0.run(work).await
     }
 }
 
 #[cfg(not(simulated))]
 mod imp {
-    use super::WorkError;
+    use super::WorkerPoolError;
     use crate::platform::thread_priority::lower_priority;
     use std::io;
     use std::time::Duration;
@@ -127,11 +132,11 @@ mod imp {
         pub(super) async fn run<T: Send + 'static>(
             &self,
             work: impl FnOnce() -> T + Send + 'static,
-        ) -> Result<T, WorkError> {
+        ) -> Result<T, WorkerPoolError> {
             let threads = self.0.as_ref();
-            let threads = threads.map_err(|error| WorkError::Died(error.to_string()))?;
+            let threads = threads.map_err(|error| WorkerPoolError::Died(error.to_string()))?;
             let done = threads.spawn_blocking(work).await;
-            done.map_err(|error| WorkError::Died(error.to_string()))
+            done.map_err(|error| WorkerPoolError::Died(error.to_string()))
         }
     }
 
@@ -151,7 +156,7 @@ mod imp {
 
 #[cfg(simulated)]
 mod imp {
-    use super::WorkError;
+    use super::WorkerPoolError;
     use crate::platform::random_bytes;
     use std::time::Duration;
 
@@ -163,7 +168,7 @@ mod imp {
             WorkerThreads
         }
 
-        pub(super) async fn run<T>(&self, work: impl FnOnce() -> T) -> Result<T, WorkError> {
+        pub(super) async fn run<T>(&self, work: impl FnOnce() -> T) -> Result<T, WorkerPoolError> {
             Ok(work())
         }
     }
@@ -197,25 +202,31 @@ mod tests {
     }
 
     #[test]
-    fn callers_beyond_the_limit_are_rejected_immediately() {
+    fn worker_pool_rejects_callers_beyond_its_queue_limit_immediately() {
         block_on(async {
-            let pool = Workers::new(1);
+            let pool = WorkerPool::new(1);
             let deadline = Instant::now() + Duration::from_secs(60);
             let all = u32::try_from(1 + WAITING_PER_WORKER_MAX).unwrap();
             let all_permits = pool.callers.try_acquire_many(all).unwrap();
-            assert_eq!(pool.run(deadline, || 7).await, Err(WorkError::TooMany));
+            assert_eq!(
+                pool.run(deadline, || 7).await,
+                Err(WorkerPoolError::TooMany)
+            );
             drop(all_permits);
             assert_eq!(pool.run(deadline, || 7).await, Ok(7));
         });
     }
 
     #[test]
-    fn waiting_caller_times_out_at_its_deadline() {
+    fn caller_waiting_for_a_worker_times_out_at_its_deadline() {
         block_on(async {
-            let pool = Workers::new(1);
+            let pool = WorkerPool::new(1);
             let busy = Arc::clone(&pool.workers).acquire_owned().await;
             let deadline = Instant::now() + Duration::from_millis(20);
-            assert_eq!(pool.run(deadline, || 7).await, Err(WorkError::Timeout));
+            assert_eq!(
+                pool.run(deadline, || 7).await,
+                Err(WorkerPoolError::Timeout)
+            );
             drop(busy);
         });
     }

@@ -17,9 +17,9 @@ mod status;
 mod systemd;
 
 use crate::args::commands::ProgramCommand;
-use crate::args::input::{self, ParsedInput};
+use crate::args::input::{self, ParsedFlags};
 use crate::args::usage::usage_error;
-use crate::args::{Args, AuthToken, CertificateSource, ServerSettings};
+use crate::args::{Args, AuthTokenSetting, CertificateSource, ServerSettings};
 use clap::builder::Resettable;
 use clap::{CommandFactory as _, FromArgMatches as _};
 use data_dir::{STORE_FILE, create_private, reject_etcd_data_dir};
@@ -57,7 +57,7 @@ pub(crate) fn run() -> ExitCode {
         };
     }
     let read = input::read(words, std::env::vars_os(), config_file::read);
-    let ParsedInput {
+    let ParsedFlags {
         args,
         warnings,
         merged_flags,
@@ -111,8 +111,8 @@ fn parse_subcommand(words: &[OsString]) -> Option<ProgramCommand> {
 /// Loads the JWT keys and TLS certificates that the flags name.
 fn load_credentials(settings: &ServerSettings) -> Result<(Option<Jwt>, Tls), String> {
     let jwt = match &settings.auth_token {
-        AuthToken::Simple => None,
-        AuthToken::Jwt(options) => {
+        AuthTokenSetting::Simple => None,
+        AuthTokenSetting::Jwt(options) => {
             let jwt = options.load();
             Some(jwt.map_err(|reason| format!("invalid value for '--auth-token': {reason}"))?)
         }

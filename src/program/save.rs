@@ -4,8 +4,8 @@ use super::data_dir::{STORE_FILE, create_private, rename_durably, temp_path};
 use super::error::ProgramError;
 use super::output::print_line;
 use super::runtime::run_to_completion;
-use crate::args::commands::backup::SaveArgs;
-use gatehouse::node::{self, Backup};
+use crate::args::commands::backup::SnapshotSaveArgs;
+use gatehouse::node::{self, BackupStream};
 use gatehouse::platform::Disk;
 use gatehouse::storage::BackupError;
 use std::fs::{self, File};
@@ -15,7 +15,9 @@ use std::path::Path;
 
 /// Creates the backup from a copy of the member's files, which leaves the originals untouched. The backup gets its
 /// final name only when it is complete.
-pub(super) fn save(SaveArgs { file, data_dir }: &SaveArgs) -> Result<(), ProgramError> {
+pub(super) fn save(
+    SnapshotSaveArgs { file, data_dir }: &SnapshotSaveArgs,
+) -> Result<(), ProgramError> {
     let temp_dir = temp_path(file, ".part")?;
     let copied = create_private(&temp_dir).and_then(|()| copy_store_files(data_dir, &temp_dir));
     let saved = match copied {
@@ -61,7 +63,7 @@ fn create_backup(temp_dir: &Path, file: &Path) -> Result<(), ProgramError> {
 }
 
 /// Writes the backup to `path` and syncs it. Only the owner may read the file, because it holds password hashes.
-fn write_backup(backup: &mut Backup, path: &Path) -> io::Result<()> {
+fn write_backup(backup: &mut BackupStream, path: &Path) -> io::Result<()> {
     let mut options = File::options();
     options.write(true).create(true).truncate(true).mode(0o600);
     let mut file = options.open(path)?;

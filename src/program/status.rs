@@ -1,13 +1,13 @@
 //! Formats the output of `gatehouse snapshot status`.
 
-use crate::args::commands::backup::StatusFormat;
+use crate::args::commands::backup::SnapshotStatusFormat;
 use gatehouse::storage::BackupStatus;
 
 /// Column headings of etcd's status table.
 const TITLES: [&str; 4] = ["HASH", "REVISION", "TOTAL KEYS", "TOTAL SIZE"];
 
 /// Formats a backup's status, without a trailing newline.
-pub(super) fn format_status(status: BackupStatus, format: StatusFormat) -> String {
+pub(super) fn format_status(status: BackupStatus, format: SnapshotStatusFormat) -> String {
     let BackupStatus {
         hash,
         revision,
@@ -15,13 +15,13 @@ pub(super) fn format_status(status: BackupStatus, format: StatusFormat) -> Strin
         total_size,
     } = status;
     match format {
-        StatusFormat::Simple => {
+        SnapshotStatusFormat::Simple => {
             format!("{hash:08x}, revision {revision}, {total_keys} keys, {total_size} bytes")
         }
-        StatusFormat::Json => format!(
+        SnapshotStatusFormat::Json => format!(
             r#"{{"hash":{hash},"revision":{revision},"totalKey":{total_keys},"totalSize":{total_size}}}"#
         ),
-        StatusFormat::Table => table([
+        SnapshotStatusFormat::Table => table([
             format!("{hash:x}"),
             revision.to_string(),
             total_keys.to_string(),

@@ -6,7 +6,7 @@ mod parts;
 
 pub use parts::{Parts, ServerError, Tls, WaitCallback};
 
-use crate::api::{ApiOptions, ApiRouters, BrowserRules, CredentialVerifiers};
+use crate::api::{ApiOptions, ApiRouters, BrowserAccessRules, CredentialVerifiers};
 use crate::config::{
     Config, CorruptionCheckConfig, ExtraConfig, HttpRules, Retention, VersionConfig,
 };
@@ -186,7 +186,7 @@ fn api_rules(extras: &ExtraConfig, closing: WatchedValue<bool>) -> ApiOptions {
     } = extras.http.clone();
     ApiOptions {
         gateway,
-        browsers: BrowserRules { origins, hosts },
+        browsers: BrowserAccessRules { origins, hosts },
         record_call_durations: extras.times_calls,
         not_serving_during_defrag: extras.yields_to_defragment,
         v2,

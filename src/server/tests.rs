@@ -88,7 +88,7 @@ fn port_in_use_is_reported_before_the_disk_is_touched() {
 }
 
 #[test]
-fn disk_of_another_member_is_rejected() {
+fn data_directory_of_another_member_is_rejected() {
     simulate(async {
         let (stop, stopped) = watch::channel(false);
         let disk = SimDisk::new(1);
@@ -248,7 +248,7 @@ fn leader_transfers_leadership_before_shutdown() {
 }
 
 #[test]
-fn shutdown_ends_open_watches_and_lock_waits() {
+fn shutdown_ends_open_watches_and_waiting_lock_calls() {
     simulate(async {
         let (stop, stopped) = watch::channel(false);
         let server = start(config(), &SimDisk::new(1), stopped);

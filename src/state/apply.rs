@@ -3,10 +3,10 @@
 //! entry changes only the applied index and the digest.
 
 use super::auth_requirement::AuthRequirement;
-use super::command::{Caller, Command, Identity, MemberOp, Op};
+use super::command::{Caller, CallerIdentity, Command, MemberOp, Op};
 use super::effects::ApplyEffects;
-use super::outcome::{AppliedEntry, ApplyError, Response, Write};
-use super::{ReadError, State, ValueError, Values, digest, kv, v2};
+use super::outcome::{AppliedEntry, ApplyError, ApplyResponse, StoreWrite};
+use super::{ReadError, State, ValueError, ValueSource, digest, kv, v2};
 use crate::planted::{Bug, planted};
 
 impl State {
@@ -22,7 +22,7 @@ impl State {
         index: u64,
         term: u64,
         command: Option<Command>,
-        values: &dyn Values,
+        values: &dyn ValueSource,
     ) -> Result<AppliedEntry, ValueError> {
         assert_eq!(
             index,
@@ -33,7 +33,7 @@ impl State {
         let mut effects = ApplyEffects::default();
         let executed = match command {
             Some(command) => self.execute(index, command, values, &mut effects),
-            None => Ok(Response::Done),
+            None => Ok(ApplyResponse::Done),
         };
         let result = match executed {
             Ok(response) => Ok(response),
@@ -67,9 +67,9 @@ impl State {
         &mut self,
         index: u64,
         command: Command,
-        values: &dyn Values,
+        values: &dyn ValueSource,
         effects: &mut ApplyEffects,
-    ) -> Result<Response, ReadError> {
+    ) -> Result<ApplyResponse, ReadError> {
         let Command {
             request_id: _,
             caller,
@@ -84,25 +84,25 @@ impl State {
         match op {
             Op::Put(put) => {
                 let previous = kv::put(&mut self.kv, put, values, effects)?;
-                return Ok(Response::Put(previous));
+                return Ok(ApplyResponse::Put(previous));
             }
             Op::DeleteRange(delete) => {
                 let deleted = kv::delete_range(&mut self.kv, &delete, values, effects)?;
-                return Ok(Response::DeleteRange(deleted));
+                return Ok(ApplyResponse::DeleteRange(deleted));
             }
             Op::Txn(txn) => {
                 let done = kv::write_txn(&mut self.kv, txn, values, effects)?;
-                return Ok(Response::Txn(done));
+                return Ok(ApplyResponse::Txn(done));
             }
             Op::Compact(revision) => kv::compact(&mut self.kv, revision, self.version, effects)?,
             Op::LeaseGrant(grant) => {
                 self.kv.leases.grant(index, grant, effects)?;
-                return Ok(Response::LeaseGranted(grant));
+                return Ok(ApplyResponse::LeaseGranted(grant));
             }
             Op::LeaseRevoke(id) => kv::revoke_lease(&mut self.kv, id, values, effects)?,
             Op::LeaseRenew(id) => {
                 let ttl = self.kv.leases.renew(index, id, effects);
-                return Ok(Response::LeaseRenewed(ttl));
+                return Ok(ApplyResponse::LeaseRenewed(ttl));
             }
             Op::LeaseExpire(id, renewed) => {
                 let lease = self.kv.leases.get(id);
@@ -135,15 +135,15 @@ impl State {
             Op::V2(command) => {
                 let mut rows = Vec::new();
                 let result = self.v2.apply(*command, &mut rows);
-                effects.writes.extend(rows.into_iter().map(Write::V2));
-                return Ok(Response::V2(result));
+                effects.writes.extend(rows.into_iter().map(StoreWrite::V2));
+                return Ok(ApplyResponse::V2(result));
             }
             Op::ClusterVersion(version) => {
                 self.version = self.version.max(version);
-                return Ok(Response::ClusterVersion(self.version));
+                return Ok(ApplyResponse::ClusterVersion(self.version));
             }
         }
-        Ok(Response::Done)
+        Ok(ApplyResponse::Done)
     }
 
     fn change_members(
@@ -151,9 +151,9 @@ impl State {
         caller: &Caller,
         op: MemberOp,
         effects: &mut ApplyEffects,
-    ) -> Result<Response, ApplyError> {
+    ) -> Result<ApplyResponse, ApplyError> {
         if let MemberOp::Alarm(change) = &op
-            && caller.identity == Identity::Internal
+            && caller.identity == CallerIdentity::Internal
             && self.members.get(change.id).is_none()
         {
             // A member raised this alarm for a member that has since been removed, so the alarm no longer applies.
@@ -162,7 +162,7 @@ impl State {
         self.members.change(op, effects)?;
         let members = self.members.present();
         let members = members.map(|(id, member)| (id, member.clone()));
-        Ok(Response::Members(members.collect()))
+        Ok(ApplyResponse::Members(members.collect()))
     }
 
     /// Checks that the caller may execute `op` in this state. `Authenticate` needs no credential, because the member
@@ -189,13 +189,15 @@ impl State {
             | Op::ClusterVersion(_)
             | Op::Member(MemberOp::Publish(_)) => {
                 return match caller.identity {
-                    Identity::Internal => Ok(()),
-                    Identity::Anonymous | Identity::User(..) => Err(ApplyError::PermissionDenied),
+                    CallerIdentity::Internal => Ok(()),
+                    CallerIdentity::Anonymous | CallerIdentity::User(..) => {
+                        Err(ApplyError::PermissionDenied)
+                    }
                 };
             }
             Op::V2(command) => {
                 let is_internal_only = matches!(command.op, v2::Op::Expire(_));
-                return match is_internal_only && caller.identity != Identity::Internal {
+                return match is_internal_only && caller.identity != CallerIdentity::Internal {
                     true => Err(ApplyError::PermissionDenied),
                     false => Ok(()),
                 };
@@ -219,7 +221,7 @@ impl State {
             Op::Member(MemberOp::Update(..)) => const { AuthRequirement::of("MemberUpdate") },
             Op::Member(MemberOp::Promote(_)) => const { AuthRequirement::of("MemberPromote") },
             // Members raise alarms themselves.
-            Op::Member(MemberOp::Alarm(_)) if caller.identity == Identity::Internal => {
+            Op::Member(MemberOp::Alarm(_)) if caller.identity == CallerIdentity::Internal => {
                 AuthRequirement::Open
             }
             // Any user may list alarms, but only an admin may change them.
@@ -235,7 +237,7 @@ fn planted_checked_before_apply(op: &Op, caller: &Caller) -> bool {
     let is_data = matches!(op, Op::Put(_) | Op::DeleteRange(_) | Op::Txn(_));
     (is_data && (planted(Bug::StaleMemberCheckA) || planted(Bug::CheckAtApiLayerA)))
         || (!is_data && planted(Bug::CheckAtApiLayerB))
-        || (caller.identity == Identity::Anonymous && planted(Bug::StaleMemberCheckB))
+        || (caller.identity == CallerIdentity::Anonymous && planted(Bug::StaleMemberCheckB))
 }
 
 /// Planted bug: whether apply skips the admin check for a compaction, an alarm or a membership change.
@@ -262,7 +264,7 @@ mod tests {
     }
 
     fn digest_after(entries: Vec<Option<Command>>) -> u64 {
-        let mut state = State::restore(Image::default());
+        let mut state = State::restore(StateImage::default());
         for (index, entry) in (1..).zip(entries) {
             state
                 .apply(index, 1, entry, &MemoryStore::default())
@@ -272,7 +274,7 @@ mod tests {
     }
 
     #[test]
-    fn digest_is_deterministic_and_differs_between_logs() {
+    fn state_digest_is_equal_for_equal_logs_and_differs_for_different_logs() {
         let enable = Command {
             request_id: 1,
             caller: Caller::ANONYMOUS,
@@ -303,9 +305,12 @@ mod tests {
 
     #[test]
     fn empty_raft_entry_advances_applied_index_and_term() {
-        let mut state = State::restore(Image::default());
+        let mut state = State::restore(StateImage::default());
         let applied = state.apply(1, 3, None, &MemoryStore::default()).unwrap();
-        assert_eq!((applied.index, applied.result), (1, Ok(Response::Done)));
+        assert_eq!(
+            (applied.index, applied.result),
+            (1, Ok(ApplyResponse::Done))
+        );
         assert_eq!(
             (state.meta().applied_index, state.meta().applied_term),
             (1, 3)
@@ -315,7 +320,7 @@ mod tests {
     #[test]
     #[should_panic(expected = "entries must be applied exactly once and in order")]
     fn applying_the_same_index_twice_panics() {
-        let mut state = State::restore(Image::default());
+        let mut state = State::restore(StateImage::default());
         for _ in 0..2 {
             let _ = state.apply(1, 1, None, &MemoryStore::default());
         }

@@ -23,7 +23,7 @@ pub struct Command {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Caller {
     /// The identity that the request's credential stands for.
-    pub identity: Identity,
+    pub identity: CallerIdentity,
     /// Auth revision of the state in which the receiving member looked up the credential; 0 for an anonymous caller.
     pub auth_revision: u64,
 }
@@ -31,20 +31,20 @@ pub struct Caller {
 impl Caller {
     /// A caller without a credential.
     pub const ANONYMOUS: Caller = Caller {
-        identity: Identity::Anonymous,
+        identity: CallerIdentity::Anonymous,
         auth_revision: 0,
     };
 
     /// The caller of log entries that members propose on their own initiative, such as lease expiries.
     pub const INTERNAL: Caller = Caller {
-        identity: Identity::Internal,
+        identity: CallerIdentity::Internal,
         auth_revision: 0,
     };
 }
 
 /// The party on whose behalf a request runs.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Identity {
+pub enum CallerIdentity {
     /// No credential was presented, or auth was disabled on the member that received the request.
     Anonymous,
     /// A user and the credential it presented. The credential may become invalid before the request is applied.
@@ -328,14 +328,14 @@ pub struct Compare {
     /// Keys to compare. A missing key is treated as having all numeric fields zero, and fails every value comparison.
     pub range: RawRange,
     /// Required relation between the key's field and the operand.
-    pub relation: Relation,
+    pub relation: CompareOperator,
     /// The field to compare and the value to compare it with.
-    pub operand: Operand,
+    pub operand: CompareOperand,
 }
 
 /// Comparison operator between a key's stored field and the operand.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Relation {
+pub enum CompareOperator {
     /// The key's field must equal the operand.
     Equal,
     /// The key's field must be greater than the operand.
@@ -348,7 +348,7 @@ pub enum Relation {
 
 /// The field of a key that a transaction's comparison reads, with the value to compare it with.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Operand {
+pub enum CompareOperand {
     /// Compares the version, the number of puts since the key was created.
     Version(i64),
     /// Compares the create revision.

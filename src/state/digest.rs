@@ -2,20 +2,20 @@
 //! and the keys. Every value is length-prefixed or of fixed size, so two different states never have the same encoding.
 
 use super::command::{Alarm, LeaseGrant, Permission, PermissionKind, RawRange, TokenKey};
-pub(super) use super::fingerprint::Fingerprint;
+pub(super) use super::fingerprint::StateHasher;
 use super::name::{RoleName, UserName};
 use super::outcome::{
-    AppliedEntry, ApplyError, DeleteResult, KeyValue, RangeResult, Response, TxnOpResponse,
-    TxnResponse, Write,
+    AppliedEntry, ApplyError, ApplyResponse, DeleteResult, KeyValue, RangeResult, StoreWrite,
+    TxnOpResponse, TxnResponse,
 };
 use super::record::{
-    KvRecord, KvRevision, LeaseRecord, MemberRecord, MemberRole, Meta, TokenRecord, UserRecord,
+    KvRecord, KvRevision, LeaseRecord, MemberRecord, MemberRole, StateMeta, TokenRecord, UserRecord,
 };
 
 /// Returns the new digest (the running hash over all applied log entries) after the entry whose outcome is `applied`.
 /// `meta` must describe the state after that entry, except that `meta.digest` is still the previous digest.
-pub(super) fn of_entry(meta: &Meta, applied: &AppliedEntry) -> u64 {
-    let mut fingerprint = Fingerprint::default();
+pub(super) fn of_entry(meta: &StateMeta, applied: &AppliedEntry) -> u64 {
+    let mut fingerprint = StateHasher::default();
     fingerprint.number(meta.digest);
     fingerprint.number(applied.index);
     fingerprint.auth_meta(meta);
@@ -30,12 +30,12 @@ pub(super) fn of_entry(meta: &Meta, applied: &AppliedEntry) -> u64 {
 
 /// Returns the hash of the auth store: the auth fields of `meta`, then users, roles and tokens in sorted order.
 pub(super) fn of_auth<'a>(
-    meta: &Meta,
+    meta: &StateMeta,
     users: impl ExactSizeIterator<Item = (&'a UserName, &'a UserRecord)>,
     roles: impl ExactSizeIterator<Item = (&'a RoleName, Vec<Permission>)>,
     tokens: impl ExactSizeIterator<Item = (&'a TokenKey, &'a TokenRecord)>,
 ) -> u64 {
-    let mut fingerprint = Fingerprint::default();
+    let mut fingerprint = StateHasher::default();
     fingerprint.auth_meta(meta);
     fingerprint.length(users.len());
     for (name, user) in users {
@@ -55,7 +55,7 @@ pub(super) fn of_auth<'a>(
     fingerprint.finish()
 }
 
-impl Fingerprint {
+impl StateHasher {
     /// Adds one version of a key to the hash.
     pub(super) fn kv(&mut self, at: KvRevision, record: &KvRecord) {
         let KvRecord {
@@ -76,7 +76,7 @@ impl Fingerprint {
         self.flag(*tombstone);
     }
 
-    fn auth_meta(&mut self, meta: &Meta) {
+    fn auth_meta(&mut self, meta: &StateMeta) {
         self.flag(meta.auth_enabled);
         self.number(meta.auth_revision);
         self.number(meta.generation);
@@ -172,52 +172,52 @@ impl Fingerprint {
         }
     }
 
-    fn write(&mut self, write: &Write) {
+    fn write(&mut self, write: &StoreWrite) {
         match write {
-            Write::Kv(at, record) => {
+            StoreWrite::Kv(at, record) => {
                 self.tag(0);
                 self.kv(*at, record);
             }
-            Write::KvGone(at) => {
+            StoreWrite::KvGone(at) => {
                 self.tag(4);
                 self.signed(at.main);
                 self.signed(at.sub);
             }
-            Write::User(name, user) => {
+            StoreWrite::User(name, user) => {
                 self.tag(1);
                 self.text(name.as_str());
                 self.optional(user.as_ref(), Self::user);
             }
-            Write::Role(name, role) => {
+            StoreWrite::Role(name, role) => {
                 self.tag(2);
                 self.text(name.as_str());
                 self.optional(role.as_ref(), |fingerprint, role| {
                     fingerprint.permissions(role)
                 });
             }
-            Write::Token(key, token) => {
+            StoreWrite::Token(key, token) => {
                 self.tag(3);
                 self.token_key(key);
                 self.optional(token.as_ref(), Self::token);
             }
-            Write::Lease(id, lease) => {
+            StoreWrite::Lease(id, lease) => {
                 self.tag(5);
                 self.signed(*id);
                 self.optional(lease.as_ref(), Self::lease);
             }
-            Write::Member(id, member) => {
+            StoreWrite::Member(id, member) => {
                 self.tag(6);
                 self.number(*id);
                 self.member(member);
             }
-            Write::V2(row) => {
+            StoreWrite::V2(row) => {
                 self.tag(7);
                 self.v2_row(row);
             }
         }
     }
 
-    fn result(&mut self, result: &Result<Response, ApplyError>) {
+    fn result(&mut self, result: &Result<ApplyResponse, ApplyError>) {
         match result {
             Ok(response) => {
                 self.tag(0);
@@ -230,31 +230,31 @@ impl Fingerprint {
         }
     }
 
-    fn response(&mut self, response: &Response) {
+    fn response(&mut self, response: &ApplyResponse) {
         match response {
-            Response::Put(previous) => {
+            ApplyResponse::Put(previous) => {
                 self.tag(0);
                 self.optional(previous.as_ref(), Self::key_value);
             }
-            Response::DeleteRange(deleted) => {
+            ApplyResponse::DeleteRange(deleted) => {
                 self.tag(1);
                 self.deleted(deleted);
             }
-            Response::Txn(txn) => {
+            ApplyResponse::Txn(txn) => {
                 self.tag(2);
                 self.txn(txn);
             }
-            Response::Authenticated(key) => {
+            ApplyResponse::Authenticated(key) => {
                 self.tag(3);
                 self.token_key(key);
             }
-            Response::AuthenticateAgain => self.tag(4),
-            Response::Done => self.tag(5),
-            Response::Admitted(revision) => {
+            ApplyResponse::AuthenticateAgain => self.tag(4),
+            ApplyResponse::Done => self.tag(5),
+            ApplyResponse::Admitted(revision) => {
                 self.tag(8);
                 self.number(*revision);
             }
-            Response::Members(members) => {
+            ApplyResponse::Members(members) => {
                 self.tag(9);
                 self.length(members.len());
                 for (id, member) in members {
@@ -263,22 +263,22 @@ impl Fingerprint {
                 }
             }
             // The changes of a successful v2 command are hashed with the entry's writes.
-            Response::V2(result) => {
+            ApplyResponse::V2(result) => {
                 self.tag(10);
                 self.optional(result.as_ref().err(), |fingerprint, error| {
                     fingerprint.text(&error.to_string());
                 });
             }
-            Response::ClusterVersion(version) => {
+            ApplyResponse::ClusterVersion(version) => {
                 self.tag(11);
                 self.number(version.number().into());
             }
-            Response::LeaseGranted(LeaseGrant { id, ttl }) => {
+            ApplyResponse::LeaseGranted(LeaseGrant { id, ttl }) => {
                 self.tag(6);
                 self.signed(*id);
                 self.signed(*ttl);
             }
-            Response::LeaseRenewed(ttl) => {
+            ApplyResponse::LeaseRenewed(ttl) => {
                 self.tag(7);
                 self.optional(ttl.as_ref(), |fingerprint, ttl| fingerprint.signed(*ttl));
             }

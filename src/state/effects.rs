@@ -1,14 +1,14 @@
 //! Side effects of a log entry, collected while it is applied.
 
-use super::outcome::{Event, Write};
+use super::outcome::{StateEvent, StoreWrite};
 
 /// The store writes and watch events that one log entry produces, both in order. Empty for a rejected entry.
 #[derive(Debug, Default)]
 pub(super) struct ApplyEffects {
     /// Changes that the store must persist.
-    pub(super) writes: Vec<Write>,
+    pub(super) writes: Vec<StoreWrite>,
     /// Events for watchers.
-    pub(super) events: Vec<Event>,
+    pub(super) events: Vec<StateEvent>,
 }
 
 impl ApplyEffects {

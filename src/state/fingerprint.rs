@@ -5,9 +5,9 @@ use xxhash_rust::xxh3::Xxh3;
 
 /// Incremental XXH3 hasher with an unambiguous encoding of values.
 #[derive(Default)]
-pub(super) struct Fingerprint(Xxh3);
+pub(super) struct StateHasher(Xxh3);
 
-impl Fingerprint {
+impl StateHasher {
     /// Returns the hash of all values written so far.
     pub(super) fn finish(&self) -> u64 {
         self.0.digest()

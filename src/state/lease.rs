@@ -2,7 +2,7 @@
 
 use super::command::LeaseGrant;
 use super::effects::ApplyEffects;
-use super::outcome::{ApplyError, Write};
+use super::outcome::{ApplyError, StoreWrite};
 use super::record::LeaseRecord;
 use bytes::Bytes;
 use imbl::{OrdMap, OrdSet};
@@ -131,6 +131,6 @@ impl Leases {
             Some(lease) => self.records.insert(id, lease),
             None => self.records.remove(&id),
         };
-        effects.writes.push(Write::Lease(id, lease));
+        effects.writes.push(StoreWrite::Lease(id, lease));
     }
 }

@@ -43,18 +43,18 @@ pub use name::*;
 pub use outcome::*;
 pub use password::PasswordHash;
 pub use record::*;
-pub use values::{ReadError, ValueError, Values};
+pub use values::{ReadError, ValueError, ValueSource};
 pub use version::{ParseVersionError, Version};
 
 use crate::planted::{Bug, planted};
 use auth::{AuthStore, KeyAccess};
 use bytes::Bytes;
-use fingerprint::Fingerprint;
+use fingerprint::StateHasher;
 use kv::KvIndex;
 use lease::Leases;
 use members::MemberTable;
 use std::collections::BTreeMap;
-use v2::V2;
+use v2::V2State;
 
 pub use crate::deprecated::state::*;
 
@@ -68,7 +68,7 @@ pub struct State {
     auth: AuthStore,
     kv: KvIndex,
     members: MemberTable,
-    v2: V2,
+    v2: V2State,
 }
 
 /// The part of a user's record that is needed to check a login.
@@ -85,8 +85,8 @@ pub struct LoginRecord {
 
 impl State {
     /// Builds the in-memory state, including all indexes and caches, from the stored records in `image`.
-    pub fn restore(image: Image) -> State {
-        let Image {
+    pub fn restore(image: StateImage) -> State {
+        let StateImage {
             meta,
             users,
             roles,
@@ -109,7 +109,7 @@ impl State {
                 history,
             ),
             members: MemberTable::restore(members),
-            v2: V2::restore(v2),
+            v2: V2State::restore(v2),
         }
     }
 
@@ -141,8 +141,8 @@ impl State {
     }
 
     /// Returns the whole state as the records that the store persists, such that `restore(image()) == self`.
-    pub fn image(&self) -> Image {
-        Image {
+    pub fn image(&self) -> StateImage {
+        StateImage {
             meta: self.meta(),
             users: self.auth.users(),
             roles: self.auth.roles(),
@@ -156,15 +156,15 @@ impl State {
 
     /// Returns the state's metadata: applied index, revisions and running hash. It must be stored atomically with the
     /// writes of the log entries that led to it.
-    pub fn meta(&self) -> Meta {
-        let mut meta = Meta {
+    pub fn meta(&self) -> StateMeta {
+        let mut meta = StateMeta {
             applied_index: self.applied_index,
             applied_term: self.applied_term,
             kv_revision: self.kv.revision,
             compact_revision: self.kv.compact_revision,
             digest: self.digest,
             version: self.version,
-            ..Meta::default()
+            ..StateMeta::default()
         };
         self.auth.fill_meta(&mut meta);
         meta
@@ -179,7 +179,7 @@ impl State {
         &self,
         caller: &Caller,
         range: &Range,
-        values: &dyn Values,
+        values: &dyn ValueSource,
     ) -> Result<RangeResult, ReadError> {
         self.permit_range(caller, range)?;
         kv::read_range(&self.kv, range, values)
@@ -196,7 +196,7 @@ impl State {
         &self,
         caller: &Caller,
         txn: &Txn,
-        values: &dyn Values,
+        values: &dyn ValueSource,
     ) -> Result<TxnResponse, ReadError> {
         self.permit_txn(caller, txn)?;
         kv::read_txn(&self.kv, txn, values)
@@ -310,7 +310,7 @@ impl State {
     }
 
     /// Returns the state of the v2 API.
-    pub fn v2(&self) -> &V2 {
+    pub fn v2(&self) -> &V2State {
         &self.v2
     }
 
@@ -463,7 +463,7 @@ impl State {
     /// # Errors
     /// Returns [`ApplyError::FutureRevision`] or [`ApplyError::Compacted`] for an unavailable revision, and
     /// [`ReadError::Value`] if the store fails.
-    pub fn kv_hash(&self, revision: i64, values: &dyn Values) -> Result<u32, ReadError> {
+    pub fn kv_hash(&self, revision: i64, values: &dyn ValueSource) -> Result<u32, ReadError> {
         if revision > self.kv.revision {
             return Err(ApplyError::FutureRevision.into());
         }
@@ -475,7 +475,7 @@ impl State {
         } else {
             self.kv.revision
         };
-        let mut fingerprint = Fingerprint::default();
+        let mut fingerprint = StateHasher::default();
         for (at, mut record) in self.kv.records() {
             if at.main > last {
                 break;

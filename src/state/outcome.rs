@@ -15,16 +15,16 @@ pub struct AppliedEntry {
     /// Key-value revision after the log entry was applied, for the response header.
     pub revision: i64,
     /// Result for the caller. An error means that the request was rejected; the entry still counts as applied.
-    pub result: Result<Response, ApplyError>,
+    pub result: Result<ApplyResponse, ApplyError>,
     /// Changes that the store must persist, in order.
-    pub writes: Vec<Write>,
+    pub writes: Vec<StoreWrite>,
     /// Events for watchers. Key changes and auth changes share this one list, in the order in which they happened.
-    pub events: Vec<Event>,
+    pub events: Vec<StateEvent>,
 }
 
 /// The response to a request that was applied successfully.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Response {
+pub enum ApplyResponse {
     /// Response to [`super::command::Put`]: the previous key-value pair, if it was requested and exists.
     Put(Option<KeyValue>),
     /// Response to [`super::command::DeleteRange`].
@@ -116,7 +116,7 @@ pub struct KeyValue {
 /// One change that an applied log entry makes to the on-disk store. The store makes these changes in order, in the same
 /// transaction that records the applied index.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Write {
+pub enum StoreWrite {
     /// Writes a new version of a key, or a tombstone.
     Kv(KvRevision, KvRecord),
     /// Deletes one version of a key, which a compaction has made obsolete.
@@ -133,12 +133,12 @@ pub enum Write {
     /// Writes a member record. Removed members keep a record too.
     Member(u64, MemberRecord),
     /// Writes or deletes one database row of the v2 API's state.
-    V2(v2::Row),
+    V2(v2::V2Row),
 }
 
 /// A change that watchers may need to see.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Event {
+pub enum StateEvent {
     /// A key was written.
     Put(KeyValue),
     /// A key was deleted, at this revision.

@@ -127,7 +127,7 @@ pub enum MemberRole {
 /// Fixed-size metadata of the replicated state, such as the applied index and the revisions. It changes with every
 /// applied log entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Meta {
+pub struct StateMeta {
     /// Last applied log index.
     pub applied_index: u64,
     /// Term of the last applied entry.
@@ -152,7 +152,7 @@ pub struct Meta {
     pub version: Version,
 }
 
-impl Meta {
+impl StateMeta {
     /// Amount added to the auth revision when a backup is restored, to invalidate all earlier credentials. It exceeds
     /// any realistic number of auth changes that the original cluster made after the backup.
     const RESTORE_REVISION_BUMP: u64 = 1 << 32;
@@ -160,11 +160,11 @@ impl Meta {
     /// Returns the initial metadata of a cluster that is restored from a backup. All existing credentials become
     /// invalid. Those issued after the backup was taken must not work in the restored cluster, and older ones may have
     /// been revoked by changes that the backup lacks.
-    pub(crate) fn restored(self) -> Meta {
+    pub(crate) fn restored(self) -> StateMeta {
         let auth_revision = self
             .auth_revision
-            .saturating_add(Meta::RESTORE_REVISION_BUMP);
-        Meta {
+            .saturating_add(StateMeta::RESTORE_REVISION_BUMP);
+        StateMeta {
             auth_revision,
             epoch_floor: auth_revision,
             generation: self.generation + 1,
@@ -175,9 +175,9 @@ impl Meta {
     }
 }
 
-impl Default for Meta {
+impl Default for StateMeta {
     fn default() -> Self {
-        Meta {
+        StateMeta {
             applied_index: 0,
             applied_term: 0,
             kv_revision: 1,
@@ -195,9 +195,9 @@ impl Default for Meta {
 /// The whole replicated state as the records that the store persists, without the values of keys. `State::restore`
 /// builds the in-memory state from it.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Image {
+pub struct StateImage {
     /// Applied index, revisions and other metadata.
-    pub meta: Meta,
+    pub meta: StateMeta,
     /// Users by name.
     pub users: BTreeMap<UserName, UserRecord>,
     /// Permissions of the roles, by the name of the database row that holds them. A small role has a single row, named
@@ -212,5 +212,5 @@ pub struct Image {
     /// Every version of every key since the last compaction; values are left empty.
     pub history: BTreeMap<KvRevision, KvRecord>,
     /// State of the v2 API. Unlike the v3 keys, v2 keys are included with their values.
-    pub v2: v2::Image,
+    pub v2: v2::V2StateImage,
 }

@@ -8,7 +8,7 @@
 
 use super::{LoadedStore, StorageError};
 use crate::platform::REPLACE;
-use crate::platform::{REGISTER_BYTES, Register, Slot};
+use crate::platform::{CommitRegister, CommitRegisterSlot, REGISTER_BYTES};
 use std::io;
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -26,23 +26,23 @@ const CHECKSUM_OFFSET: usize = 28;
 /// be detected.
 #[derive(Debug)]
 pub(crate) struct CommitCounter {
-    register: Register,
+    register: CommitRegister,
     store_id: u64,
 }
 
 /// The decoded contents of one intact record of the commit counter file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Valid {
+struct CounterRecord {
     store_id: u64,
     number: u64,
 }
 
 /// The result of reading the commit counter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum CounterState {
+enum CounterFileState {
     /// The counter file does not exist.
     Missing,
-    Note(Valid),
+    Intact(CounterRecord),
     /// Neither of the two records in the counter file is intact.
     Damaged,
     /// A record in the counter file has this format version, which is newer than the supported one.
@@ -59,7 +59,7 @@ impl CommitCounter {
     /// [`StorageError::ForeignCounter`] or [`StorageError::NewerFormat`] if the member must not serve from this store,
     /// and [`StorageError::Failed`] on a disk error.
     pub(crate) fn open(
-        register: Register,
+        register: CommitRegister,
         loaded: &LoadedStore,
     ) -> Result<CommitCounter, StorageError> {
         let state = decode_slots(register.read().map_err(redb::Error::Io)?);
@@ -81,8 +81,8 @@ impl CommitCounter {
         self.register.set(self.encode(number))
     }
 
-    fn encode(&self, number: u64) -> Slot {
-        Valid {
+    fn encode(&self, number: u64) -> CommitRegisterSlot {
+        CounterRecord {
             store_id: self.store_id,
             number,
         }
@@ -90,8 +90,8 @@ impl CommitCounter {
     }
 }
 
-impl Valid {
-    fn encode(self) -> Slot {
+impl CounterRecord {
+    fn encode(self) -> CommitRegisterSlot {
         let mut slot = [0; REGISTER_BYTES];
         slot[..8].copy_from_slice(&MAGIC);
         slot[8..12].copy_from_slice(&FORMAT.to_be_bytes());
@@ -103,7 +103,7 @@ impl Valid {
     }
 }
 
-fn decode(slot: &Slot) -> CounterState {
+fn decode(slot: &CommitRegisterSlot) -> CounterFileState {
     let number = |at: usize| {
         let bytes = slot[at..]
             .first_chunk()
@@ -111,7 +111,7 @@ fn decode(slot: &Slot) -> CounterState {
         u64::from_be_bytes(*bytes)
     };
     if slot[..8] != MAGIC || number(CHECKSUM_OFFSET) != xxh3_64(&slot[..CHECKSUM_OFFSET]) {
-        return CounterState::Damaged;
+        return CounterFileState::Damaged;
     }
     let format = u32::from_be_bytes(
         *slot[8..]
@@ -119,9 +119,9 @@ fn decode(slot: &Slot) -> CounterState {
             .expect("the field lies within the slot"),
     );
     if format > FORMAT {
-        return CounterState::NewerFormat(format);
+        return CounterFileState::NewerFormat(format);
     }
-    CounterState::Note(Valid {
+    CounterFileState::Intact(CounterRecord {
         store_id: number(12),
         number: number(20),
     })
@@ -129,58 +129,61 @@ fn decode(slot: &Slot) -> CounterState {
 
 /// Decodes the two records (slots) of the counter file and returns the one with the higher commit number. A torn or
 /// corrupt record is ignored.
-fn decode_slots(slots: Option<[Slot; 2]>) -> CounterState {
+fn decode_slots(slots: Option<[CommitRegisterSlot; 2]>) -> CounterFileState {
     let Some([first, second]) = slots else {
-        return CounterState::Missing;
+        return CounterFileState::Missing;
     };
     match (decode(&first), decode(&second)) {
-        (CounterState::Note(one), CounterState::Note(other)) => {
-            CounterState::Note(if one.number > other.number {
+        (CounterFileState::Intact(one), CounterFileState::Intact(other)) => {
+            CounterFileState::Intact(if one.number > other.number {
                 one
             } else {
                 other
             })
         }
-        (newer @ CounterState::NewerFormat(_), _) | (_, newer @ CounterState::NewerFormat(_)) => {
-            newer
-        }
-        (CounterState::Damaged, other) => other,
+        (newer @ CounterFileState::NewerFormat(_), _)
+        | (_, newer @ CounterFileState::NewerFormat(_)) => newer,
+        (CounterFileState::Damaged, other) => other,
         (one, _) => one,
     }
 }
 
-fn check(state: CounterState, loaded: &LoadedStore) -> Result<(), StorageError> {
+fn check(state: CounterFileState, loaded: &LoadedStore) -> Result<(), StorageError> {
     match state {
-        CounterState::NewerFormat(found) => Err(StorageError::NewerFormat {
+        CounterFileState::NewerFormat(found) => Err(StorageError::NewerFormat {
             found,
             known: FORMAT,
         }),
-        CounterState::Missing if loaded.has_orphaned_journal => Err(StorageError::corrupt(
+        CounterFileState::Missing if loaded.has_orphaned_journal => Err(StorageError::corrupt(
             format!("a journal exists but its store is missing: restore it, or {REPLACE}"),
         )),
         // An interrupted creation may already have recorded commit 1. Nothing had been acknowledged at that point.
-        CounterState::Missing | CounterState::Note(Valid { number: 1, .. }) if loaded.created => {
+        CounterFileState::Missing | CounterFileState::Intact(CounterRecord { number: 1, .. })
+            if loaded.created =>
+        {
             Ok(())
         }
-        CounterState::Note(Valid { number, .. }) if loaded.created => {
+        CounterFileState::Intact(CounterRecord { number, .. }) if loaded.created => {
             Err(StorageError::LostStore { commits: number })
         }
-        CounterState::Missing => Err(StorageError::Uncounted { what: "missing" }),
-        CounterState::Damaged => Err(StorageError::Uncounted { what: "damaged" }),
-        CounterState::Note(Valid { store_id, .. }) if store_id != loaded.store_id => {
+        CounterFileState::Missing => Err(StorageError::Uncounted { what: "missing" }),
+        CounterFileState::Damaged => Err(StorageError::Uncounted { what: "damaged" }),
+        CounterFileState::Intact(CounterRecord { store_id, .. }) if store_id != loaded.store_id => {
             Err(StorageError::ForeignCounter {
                 found: store_id,
                 expected: loaded.store_id,
             })
         }
-        CounterState::Note(Valid { number, .. }) if number > loaded.recovered_commit => {
+        CounterFileState::Intact(CounterRecord { number, .. })
+            if number > loaded.recovered_commit =>
+        {
             Err(StorageError::LostCommits {
                 found: loaded.recovered_commit,
                 noted: number,
                 missing: number - loaded.recovered_commit,
             })
         }
-        CounterState::Note(_) => Ok(()),
+        CounterFileState::Intact(_) => Ok(()),
     }
 }
 
@@ -188,50 +191,50 @@ fn check(state: CounterState, loaded: &LoadedStore) -> Result<(), StorageError> 
 mod tests {
     use super::*;
 
-    fn counter_record(number: u64) -> Valid {
-        Valid {
+    fn counter_record(number: u64) -> CounterRecord {
+        CounterRecord {
             store_id: 7,
             number,
         }
     }
 
     #[test]
-    fn higher_of_two_valid_slots_is_used() {
+    fn commit_counter_uses_the_higher_of_its_two_valid_records() {
         let (old, new) = (counter_record(4).encode(), counter_record(5).encode());
         for slots in [[old, new], [new, old], [new, new]] {
             assert_eq!(
                 decode_slots(Some(slots)),
-                CounterState::Note(counter_record(5))
+                CounterFileState::Intact(counter_record(5))
             );
         }
     }
 
     #[test]
-    fn any_flipped_bit_invalidates_a_slot() {
+    fn any_flipped_bit_invalidates_a_commit_counter_record() {
         let (old, new) = (counter_record(4).encode(), counter_record(5).encode());
         for bit in 0..(CHECKSUM_OFFSET + 8) * 8 {
             let mut corrupt = new;
             corrupt[bit / 8] ^= 1 << (bit % 8);
             assert_eq!(
                 decode_slots(Some([corrupt, old])),
-                CounterState::Note(counter_record(4))
+                CounterFileState::Intact(counter_record(4))
             );
             assert_eq!(
                 decode_slots(Some([corrupt, corrupt])),
-                CounterState::Damaged
+                CounterFileState::Damaged
             );
         }
     }
 
     #[test]
-    fn newer_slot_format_is_not_reported_as_damage() {
+    fn commit_counter_with_a_newer_format_is_not_reported_as_damaged() {
         let mut slot = counter_record(5).encode();
         slot[8..12].copy_from_slice(&(FORMAT + 1).to_be_bytes());
         let checksum = xxh3_64(&slot[..CHECKSUM_OFFSET]);
         slot[CHECKSUM_OFFSET..CHECKSUM_OFFSET + 8].copy_from_slice(&checksum.to_be_bytes());
         assert_eq!(
             decode_slots(Some([slot, slot])),
-            CounterState::NewerFormat(FORMAT + 1)
+            CounterFileState::NewerFormat(FORMAT + 1)
         );
     }
 }

@@ -2,7 +2,7 @@
 //! only new rows can reuse; the copy has no free pages. In the file of large values (the blob file), values near the
 //! end move into earlier gaps, so that this file can be truncated.
 
-use super::blobs::{BlobChange, BlobPacker};
+use super::blobs::{BlobChangeSet, BlobPacker};
 use super::panic_guard::{PanicGuard, StoreHealth};
 use super::row_checksum::{copy, copy_mapped};
 use super::snapshot::copy_staged;
@@ -15,7 +15,7 @@ use std::sync::{Arc, PoisonError};
 pub(crate) struct DefragmentedStore {
     store_file: StoreFile,
     /// The relocations of large values within the blob file. The rows of the copy refer to the new locations.
-    blobs: BlobChange,
+    blobs: BlobChangeSet,
 }
 
 impl Storage {

@@ -12,7 +12,7 @@ use super::tables::{
 use super::version::{decode_version, size_of_version};
 use super::{LogSize, StorageError, record};
 use crate::state::{
-    Image, KvRecord, KvRevision, MemberRecord, Meta, RoleName, UserName, Version, v2,
+    KvRecord, KvRevision, MemberRecord, RoleName, StateImage, StateMeta, UserName, Version, v2,
 };
 use crate::wire::row_from_bytes;
 use bytes::Bytes;
@@ -50,7 +50,7 @@ pub(crate) struct LoadedStore {
     /// Id of the member that owns the store.
     pub(crate) member_id: u64,
     /// The replicated state, without values.
-    pub(crate) image: Image,
+    pub(crate) image: StateImage,
     /// Term, vote and commit index.
     pub(crate) hard_state: HardState,
     /// The voters and learners.
@@ -95,7 +95,7 @@ pub(super) struct StorePosition {
     pub(super) journaled: u64,
     /// The last large value written before the store was synced. If the blob file lacks this value, that file is an
     /// outdated copy.
-    pub(super) witness: Option<BlobRef>,
+    pub(super) last_synced_blob: Option<BlobRef>,
 }
 
 impl StorePosition {
@@ -127,7 +127,7 @@ pub(super) fn read_position(
                 commit: 0,
                 generation: 0,
                 journaled: 0,
-                witness: None,
+                last_synced_blob: None,
             });
         }
         Err(other) => return Err(other.into()),
@@ -139,11 +139,13 @@ pub(super) fn read_position(
         commit: meta.number(COMMIT_KEY)?,
         generation: meta.number(GENERATION_KEY)?,
         journaled: meta.number_or_zero(JOURNALED_KEY)?,
-        witness: meta.witness()?,
+        last_synced_blob: meta.last_synced_blob()?,
     };
-    let witness = position.witness.filter(|_| position.tracks_side_files());
+    let witness = position
+        .last_synced_blob
+        .filter(|_| position.tracks_side_files());
     Ok(StorePosition {
-        witness,
+        last_synced_blob: witness,
         ..position
     })
 }
@@ -176,7 +178,7 @@ pub(super) fn load(
         .then(|| Ok::<_, StorageError>((first_index - 1, meta.number(PREVIOUS_TERM_KEY)?)))
         .transpose()?;
     let mut used = staged_blobs(&store)?;
-    used.extend(meta.witness()?);
+    used.extend(meta.last_synced_blob()?);
     let (last_index, terms, log_size) = scan_log(&store, first_index, before, &mut used)?;
     let (image, kv_bytes) = stored_image(&store, &mut used)?;
     let loaded = LoadedStore {
@@ -205,7 +207,7 @@ pub(super) fn load(
 fn check_indices(loaded: &LoadedStore) -> Result<(), StorageError> {
     let (first, last) = (loaded.first_index, loaded.last_index);
     let commit = loaded.hard_state.commit;
-    let Meta {
+    let StateMeta {
         applied_index: applied,
         applied_term,
         ..
@@ -237,7 +239,7 @@ fn check_indices(loaded: &LoadedStore) -> Result<(), StorageError> {
 
 /// Checks that the key history has no gaps. Every revision after the compacted one, up to the current one, must have
 /// changes with consecutive sub-revisions from 0. No change may be newer than the current revision.
-fn check_history(image: &Image) -> Result<(), StorageError> {
+fn check_history(image: &StateImage) -> Result<(), StorageError> {
     let mut revisions = RevisionSequence::after(image.meta.compact_revision);
     let revision_keys = image.history.keys();
     for at in revision_keys.filter(|at| at.main > image.meta.compact_revision.max(1)) {
@@ -417,7 +419,7 @@ pub(super) fn blobs_in<K: RowKey>(
 pub(super) fn stored_image(
     store: &ReadTransaction,
     used: &mut Vec<BlobRef>,
-) -> Result<(Image, u64), StorageError> {
+) -> Result<(StateImage, u64), StorageError> {
     let state = MetaTable::open(store)?.row(STATE_KEY)?;
     load_image(store, record::decode_meta(&state)?, used)
 }
@@ -452,11 +454,11 @@ impl TableSource for WriteTransaction {
 /// the store.
 pub(super) fn load_without_versions(
     store: &impl TableSource,
-    meta: Meta,
-) -> Result<Image, StorageError> {
-    let mut image = Image {
+    meta: StateMeta,
+) -> Result<StateImage, StorageError> {
+    let mut image = StateImage {
         meta,
-        ..Image::default()
+        ..StateImage::default()
     };
     each_row(store, USERS, |name, row| {
         let user = record::decode_user(row)?;
@@ -486,9 +488,9 @@ pub(super) fn load_without_versions(
 /// store.
 pub(super) fn load_image(
     store: &impl TableSource,
-    meta: Meta,
+    meta: StateMeta,
     used: &mut Vec<BlobRef>,
-) -> Result<(Image, u64), StorageError> {
+) -> Result<(StateImage, u64), StorageError> {
     let (mut kv_bytes, mut versions) = (0, Vec::new());
     let mut image = load_without_versions(store, meta)?;
     each_row(store, KV, |(main, sub), row| {
@@ -522,8 +524,8 @@ pub(super) fn members(
 }
 
 /// Reads the data of the v2 API, which is empty if the table does not exist.
-fn v2_image(store: &impl TableSource) -> Result<v2::Image, StorageError> {
-    let mut image = v2::Image::default();
+fn v2_image(store: &impl TableSource) -> Result<v2::V2StateImage, StorageError> {
+    let mut image = v2::V2StateImage::default();
     if matches!(store.open(V2), Err(TableError::TableDoesNotExist(_))) {
         return Ok(image);
     }
@@ -590,7 +592,7 @@ impl MetaTable {
 
     /// Reads the location of the last large value written before the store was synced. A blob file that lacks this
     /// value is an outdated copy.
-    fn witness(&self) -> Result<Option<BlobRef>, StorageError> {
+    fn last_synced_blob(&self) -> Result<Option<BlobRef>, StorageError> {
         match self.0.get(BLOBS_KEY)? {
             Some(_) => Ok(split(&self.row(BLOBS_KEY)?)?.0),
             None => Ok(None),

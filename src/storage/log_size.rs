@@ -70,7 +70,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn size_follows_appends_truncation_and_overwrites() {
+    fn tracked_log_size_follows_appends_truncation_and_overwrites() {
         let mut size = LogSize::default();
         (1..=100).for_each(|index| size.add(index, 500_000));
         assert_eq!(size.bytes(), 50_000_000);

@@ -27,8 +27,8 @@ mod truncate;
 mod tests;
 
 pub use error::StorageError;
-pub use reader::Reader;
-pub use snapshot::backup::{Backup, BackupError, BackupFile, BackupStatus};
+pub use reader::KvValueReader;
+pub use snapshot::backup::{BackupError, BackupFile, BackupStatus, BackupStream};
 pub use snapshot::restore::RestoreError;
 
 pub(crate) use commit_counter::CommitCounter;
@@ -36,10 +36,10 @@ pub(crate) use defragment::DefragmentedStore;
 pub(crate) use load::{LoadedStore, StoreIdentity};
 pub(crate) use log_size::LogSize;
 pub(crate) use record::conf_state;
-pub(crate) use snapshot::{Snapshot, SnapshotCursor, part};
-pub(crate) use transaction::{Durability, Transaction, WriteTables};
+pub(crate) use snapshot::{SnapshotCursor, StoreSnapshot, part};
+pub(crate) use transaction::{Durability, StoreTransaction, WriteTables};
 
-use crate::state::Image;
+use crate::state::StateImage;
 use blobs::{BlobCloseGuard, BlobFile};
 use journal::Journal;
 use panic_guard::StoreHealth;
@@ -52,6 +52,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use store_file::StoreFile;
 use transaction::SharedWriteState;
+
+pub use crate::deprecated::storage::*;
 
 /// Handle to a member's open store. Clones refer to the same store.
 #[derive(Clone)]
@@ -112,7 +114,7 @@ impl Storage {
             return Err(StorageError::Unclaimed);
         }
         let (journal, records) = Journal::open(journal, position)?;
-        blobs.verify_witness(position.witness)?;
+        blobs.verify_witness(position.last_synced_blob)?;
         let orphaned = created && !journal.is_blank();
         let storage = Storage {
             _close_guard: Arc::new(BlobCloseGuard {
@@ -136,7 +138,7 @@ impl Storage {
             transaction.tables().create(identity)?;
             transaction.commit()?;
         } else {
-            storage.replay(&records, position.witness.is_some())?;
+            storage.replay(&records, position.last_synced_blob.is_some())?;
         }
         let (loaded, used) = load::load(&store_file.database, recovered_commit, created)?;
         let loaded = LoadedStore {
@@ -165,10 +167,10 @@ impl Storage {
     ///
     /// # Errors
     /// Returns [`StorageError::Failed`] on a disk error.
-    pub(crate) fn begin(&self, durability: Durability) -> Result<Transaction, StorageError> {
+    pub(crate) fn begin(&self, durability: Durability) -> Result<StoreTransaction, StorageError> {
         self.health.guard(|| {
             let (shared, health) = (self.shared.clone(), self.health.clone());
-            Transaction::begin(&self.store_file().database, durability, shared, health)
+            StoreTransaction::begin(&self.store_file().database, durability, shared, health)
         })
     }
 
@@ -223,13 +225,13 @@ impl Storage {
         Ok(entries)
     }
 
-    /// Waits until a [`Reader`] reports that it failed to read the store. [`Storage::take_failure`] then returns that
+    /// Waits until a [`KvValueReader`] reports that it failed to read the store. [`Storage::take_failure`] then returns that
     /// error.
     pub(crate) async fn failed(&self) {
         self.health.failed().await;
     }
 
-    /// Returns and clears the read error that a [`Reader`] has reported since the last call, if any. After such an
+    /// Returns and clears the read error that a [`KvValueReader`] has reported since the last call, if any. After such an
     /// error the member must stop, because the error would recur.
     pub(crate) fn take_failure(&self) -> Option<StorageError> {
         self.health.take_failure()
@@ -240,7 +242,7 @@ impl Storage {
     ///
     /// # Errors
     /// Returns a [`StorageError`] if the store cannot be read.
-    pub(crate) fn image(&self) -> Result<Image, StorageError> {
+    pub(crate) fn image(&self) -> Result<StateImage, StorageError> {
         let read = || {
             let store = self.store_file().database.begin_read()?;
             Ok(load::stored_image(&store, &mut Vec::new())?.0)

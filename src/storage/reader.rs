@@ -6,7 +6,7 @@ use super::row_checksum::verify_checksum;
 use super::tables::KV;
 use super::version::{decode_version, read_version};
 use super::{StorageError, StoreFile};
-use crate::state::{KvRecord, KvRevision, ValueError, Values};
+use crate::state::{KvRecord, KvRevision, ValueError, ValueSource};
 use bytes::Bytes;
 use imbl::OrdMap;
 use redb::{ReadOnlyTable, ReadableDatabase as _, ReadableTable};
@@ -39,20 +39,20 @@ impl KvTableView {
 }
 
 /// Reads the values of key versions as of one applied index. The effects of log entries applied later are not visible.
-pub struct Reader {
+pub struct KvValueReader {
     stored: Arc<KvTableView>,
     /// Key versions that are still in the write buffer. They are newer than the table snapshot in `stored`.
     buffered: OrdMap<KvRevision, KvRecord>,
     health: StoreHealth,
 }
 
-impl Reader {
+impl KvValueReader {
     pub(super) fn new(
         stored: Arc<KvTableView>,
         buffered: OrdMap<KvRevision, KvRecord>,
         health: StoreHealth,
-    ) -> Reader {
-        Reader {
+    ) -> KvValueReader {
+        KvValueReader {
             stored,
             buffered,
             health,
@@ -67,12 +67,12 @@ const ROWS_SOFT_MAX: usize = 1000;
 /// Soft limit on the bytes returned by one call of `changes`.
 const BYTES_SOFT_MAX: usize = 1 << 20;
 
-impl Reader {
+impl KvValueReader {
     /// Returns the changes in the revisions `from..=last` whose keys satisfy `wanted`, and the revision to continue
     /// from. A large result is cut off at a revision boundary.
     ///
     /// # Errors
-    /// Fails in the same cases as [`Values::value`].
+    /// Fails in the same cases as [`ValueSource::value`].
     pub fn changes(
         &self,
         from: i64,
@@ -127,7 +127,7 @@ impl Reader {
     }
 }
 
-/// The changes collected by one call of `Reader::changes`.
+/// The changes collected by one call of `KvValueReader::changes`.
 struct KvChangeBatch<F> {
     changes: Vec<(KvRevision, KvRecord)>,
     wanted: F,
@@ -169,7 +169,7 @@ impl<F: Fn(&[u8]) -> bool> KvChangeBatch<F> {
     }
 }
 
-impl Values for Reader {
+impl ValueSource for KvValueReader {
     fn value(&self, at: KvRevision) -> Result<Bytes, ValueError> {
         if let Some(record) = self.buffered.get(&at) {
             return Ok(record.value.clone());
@@ -180,7 +180,7 @@ impl Values for Reader {
     }
 }
 
-impl fmt::Debug for Reader {
+impl fmt::Debug for KvValueReader {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Reader")
     }

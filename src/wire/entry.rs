@@ -17,8 +17,8 @@ use crate::pb::gatehousepb as pb;
 use crate::pb::gatehousepb::internal_raft_request::Op as PbOp;
 use crate::pb::gatehousepb::request_header::Credential as PbCredential;
 use crate::state::{
-    Authenticate, Caller, Command, Credential, Identity, LeaseGrant, Op, PasswordHash, RawRange,
-    RoleName, TokenKey, TokenKind, TokenLimits, UserAdd, UserName,
+    Authenticate, Caller, CallerIdentity, Command, Credential, LeaseGrant, Op, PasswordHash,
+    RawRange, RoleName, TokenKey, TokenKind, TokenLimits, UserAdd, UserName,
 };
 use bytes::{BufMut as _, Bytes, BytesMut};
 use prost::Message as _;
@@ -28,7 +28,7 @@ const VERSION: u8 = 1;
 
 /// Reason why a log entry cannot be decoded.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum EntryError {
+pub enum EntryDecodeError {
     /// The entry was written in a newer format.
     #[error(
         "the entry has format {found}; this version reads formats up to {VERSION}: upgrade this member"
@@ -45,20 +45,20 @@ pub enum EntryError {
     },
 }
 
-fn malformed(what: &str) -> EntryError {
-    EntryError::Malformed {
+fn malformed(what: &str) -> EntryDecodeError {
+    EntryDecodeError::Malformed {
         what: what.to_owned(),
     }
 }
 
-impl EntryError {
+impl EntryDecodeError {
     /// Returns the error for an entry whose operation this version does not know.
-    pub(crate) fn unknown() -> EntryError {
+    pub(crate) fn unknown() -> EntryDecodeError {
         malformed("it has no known operation")
     }
 }
 
-impl From<MalformedRequest> for EntryError {
+impl From<MalformedRequest> for EntryDecodeError {
     fn from(cause: MalformedRequest) -> Self {
         malformed(&cause.to_string())
     }
@@ -81,20 +81,20 @@ pub(crate) fn encode(command: &Command) -> Bytes {
 /// Decodes a log entry. Values in the command share the entry's buffer.
 ///
 /// # Errors
-/// Returns an [`EntryError`] if the entry is malformed or has a newer format.
-pub(crate) fn decode(entry: &Bytes) -> Result<Command, EntryError> {
+/// Returns an [`EntryDecodeError`] if the entry is malformed or has a newer format.
+pub(crate) fn decode(entry: &Bytes) -> Result<Command, EntryDecodeError> {
     match entry.first() {
         None => return Err(malformed("it is empty")),
         Some(&VERSION) => {}
         Some(0) => return Err(malformed("format 0 does not exist")),
-        Some(&found) => return Err(EntryError::NewerVersion { found }),
+        Some(&found) => return Err(EntryDecodeError::NewerVersion { found }),
     }
     let request = pb::InternalRaftRequest::decode(entry.slice(1..))
         .map_err(|cause| malformed(&cause.to_string()))?;
     let header = request
         .header
         .ok_or_else(|| malformed("it has no header"))?;
-    let op = request.op.ok_or_else(EntryError::unknown)?;
+    let op = request.op.ok_or_else(EntryDecodeError::unknown)?;
     Ok(Command {
         request_id: header.id,
         caller: caller_from_pb(header)?,
@@ -104,9 +104,11 @@ pub(crate) fn decode(entry: &Bytes) -> Result<Command, EntryError> {
 
 fn header_to_pb(request_id: u64, caller: &Caller) -> pb::RequestHeader {
     let (username, credential) = match &caller.identity {
-        Identity::Anonymous => (String::new(), None),
-        Identity::Internal => (String::new(), Some(PbCredential::Internal(true))),
-        Identity::User(name, credential) => (name.0.clone(), Some(credential_to_pb(credential))),
+        CallerIdentity::Anonymous => (String::new(), None),
+        CallerIdentity::Internal => (String::new(), Some(PbCredential::Internal(true))),
+        CallerIdentity::User(name, credential) => {
+            (name.0.clone(), Some(credential_to_pb(credential)))
+        }
     };
     pb::RequestHeader {
         id: request_id,
@@ -128,21 +130,21 @@ fn credential_to_pb(credential: &Credential) -> PbCredential {
     }
 }
 
-fn caller_from_pb(header: pb::RequestHeader) -> Result<Caller, EntryError> {
+fn caller_from_pb(header: pb::RequestHeader) -> Result<Caller, EntryDecodeError> {
     let user = UserName(header.username);
     let identity = match header.credential {
-        None => Identity::Anonymous,
-        Some(PbCredential::Internal(_)) => Identity::Internal,
+        None => CallerIdentity::Anonymous,
+        Some(PbCredential::Internal(_)) => CallerIdentity::Internal,
         Some(PbCredential::SimpleToken(token)) => {
             let prefix_hash = hash_from_pb(&token.prefix_hash)?;
             let key = TokenKey {
                 index: token.index,
                 prefix_hash,
             };
-            Identity::User(user, Credential::SimpleToken(key, token.epoch))
+            CallerIdentity::User(user, Credential::SimpleToken(key, token.epoch))
         }
-        Some(PbCredential::JwtEpoch(epoch)) => Identity::User(user, Credential::Jwt(epoch)),
-        Some(PbCredential::Certificate(_)) => Identity::User(user, Credential::Certificate),
+        Some(PbCredential::JwtEpoch(epoch)) => CallerIdentity::User(user, Credential::Jwt(epoch)),
+        Some(PbCredential::Certificate(_)) => CallerIdentity::User(user, Credential::Certificate),
     };
     Ok(Caller {
         identity,
@@ -150,7 +152,7 @@ fn caller_from_pb(header: pb::RequestHeader) -> Result<Caller, EntryError> {
     })
 }
 
-fn hash_from_pb(hash: &[u8]) -> Result<[u8; 32], EntryError> {
+fn hash_from_pb(hash: &[u8]) -> Result<[u8; 32], EntryDecodeError> {
     hash.try_into()
         .map_err(|_| malformed("a prefix hash does not have 32 bytes"))
 }
@@ -231,7 +233,7 @@ fn op_to_pb(op: &Op) -> PbOp {
     }
 }
 
-fn op_from_pb(op: PbOp) -> Result<Op, EntryError> {
+fn op_from_pb(op: PbOp) -> Result<Op, EntryDecodeError> {
     Ok(match op {
         PbOp::Put(put) => Op::Put(put_from_pb(put)),
         PbOp::DeleteRange(delete) => Op::DeleteRange(delete_range_from_pb(delete)),
@@ -336,7 +338,7 @@ fn token_key_to_pb(key: &TokenKey) -> pb::TokenKey {
     }
 }
 
-fn token_key_from_pb(key: pb::TokenKey) -> Result<TokenKey, EntryError> {
+fn token_key_from_pb(key: pb::TokenKey) -> Result<TokenKey, EntryDecodeError> {
     Ok(TokenKey {
         index: key.index,
         prefix_hash: hash_from_pb(&key.prefix_hash)?,
@@ -350,7 +352,7 @@ fn due_token_to_pb((key, refresh_count): &(TokenKey, u64)) -> pb::DueToken {
     }
 }
 
-fn due_token_from_pb(due: pb::DueToken) -> Result<(TokenKey, u64), EntryError> {
+fn due_token_from_pb(due: pb::DueToken) -> Result<(TokenKey, u64), EntryDecodeError> {
     let key = due
         .key
         .ok_or_else(|| malformed("a token to expire has no key"))?;
@@ -374,7 +376,7 @@ fn authenticate_to_pb(login: &Authenticate) -> pb::InternalAuthenticateRequest {
 
 fn authenticate_from_pb(
     login: pb::InternalAuthenticateRequest,
-) -> Result<Authenticate, EntryError> {
+) -> Result<Authenticate, EntryDecodeError> {
     let kind = match pb::TokenKind::try_from(login.kind) {
         Ok(pb::TokenKind::Simple) => TokenKind::Simple,
         Ok(pb::TokenKind::Jwt) => TokenKind::Jwt,

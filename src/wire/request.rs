@@ -5,8 +5,8 @@ use crate::pb::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion
 use crate::pb::etcdserverpb::range_request::{SortOrder as PbOrder, SortTarget as PbTarget};
 use crate::pb::etcdserverpb::request_op::Request as PbOp;
 use crate::state::{
-    Compare, DeleteRange, Operand, Put, Range, RawRange, Relation, SortOrder, SortTarget, Txn,
-    TxnOp,
+    Compare, CompareOperand, CompareOperator, DeleteRange, Put, Range, RawRange, SortOrder,
+    SortTarget, Txn, TxnOp,
 };
 use bytes::Bytes;
 
@@ -212,18 +212,22 @@ fn compare_from_pb(compare: pb::Compare) -> Result<Compare, MalformedRequest> {
     let relation = CompareResult::try_from(compare.result)
         .map_err(|_| MalformedRequest::CompareResult(compare.result))?;
     let operand = match (target, compare.target_union) {
-        (CompareTarget::Version, Some(TargetUnion::Version(version))) => Operand::Version(version),
-        (CompareTarget::Version, _) => Operand::Version(0),
-        (CompareTarget::Create, Some(TargetUnion::CreateRevision(create))) => {
-            Operand::Create(create)
+        (CompareTarget::Version, Some(TargetUnion::Version(version))) => {
+            CompareOperand::Version(version)
         }
-        (CompareTarget::Create, _) => Operand::Create(0),
-        (CompareTarget::Mod, Some(TargetUnion::ModRevision(modified))) => Operand::Mod(modified),
-        (CompareTarget::Mod, _) => Operand::Mod(0),
-        (CompareTarget::Value, Some(TargetUnion::Value(value))) => Operand::Value(value),
-        (CompareTarget::Value, _) => Operand::Value(Bytes::new()),
-        (CompareTarget::Lease, Some(TargetUnion::Lease(lease))) => Operand::Lease(lease),
-        (CompareTarget::Lease, _) => Operand::Lease(0),
+        (CompareTarget::Version, _) => CompareOperand::Version(0),
+        (CompareTarget::Create, Some(TargetUnion::CreateRevision(create))) => {
+            CompareOperand::Create(create)
+        }
+        (CompareTarget::Create, _) => CompareOperand::Create(0),
+        (CompareTarget::Mod, Some(TargetUnion::ModRevision(modified))) => {
+            CompareOperand::Mod(modified)
+        }
+        (CompareTarget::Mod, _) => CompareOperand::Mod(0),
+        (CompareTarget::Value, Some(TargetUnion::Value(value))) => CompareOperand::Value(value),
+        (CompareTarget::Value, _) => CompareOperand::Value(Bytes::new()),
+        (CompareTarget::Lease, Some(TargetUnion::Lease(lease))) => CompareOperand::Lease(lease),
+        (CompareTarget::Lease, _) => CompareOperand::Lease(0),
     };
     Ok(Compare {
         range: RawRange {
@@ -231,10 +235,10 @@ fn compare_from_pb(compare: pb::Compare) -> Result<Compare, MalformedRequest> {
             range_end: compare.range_end,
         },
         relation: match relation {
-            CompareResult::Equal => Relation::Equal,
-            CompareResult::Greater => Relation::Greater,
-            CompareResult::Less => Relation::Less,
-            CompareResult::NotEqual => Relation::NotEqual,
+            CompareResult::Equal => CompareOperator::Equal,
+            CompareResult::Greater => CompareOperator::Greater,
+            CompareResult::Less => CompareOperator::Less,
+            CompareResult::NotEqual => CompareOperator::NotEqual,
         },
         operand,
     })
@@ -242,17 +246,21 @@ fn compare_from_pb(compare: pb::Compare) -> Result<Compare, MalformedRequest> {
 
 fn compare_to_pb(compare: &Compare) -> pb::Compare {
     let result = match compare.relation {
-        Relation::Equal => CompareResult::Equal,
-        Relation::Greater => CompareResult::Greater,
-        Relation::Less => CompareResult::Less,
-        Relation::NotEqual => CompareResult::NotEqual,
+        CompareOperator::Equal => CompareResult::Equal,
+        CompareOperator::Greater => CompareResult::Greater,
+        CompareOperator::Less => CompareResult::Less,
+        CompareOperator::NotEqual => CompareResult::NotEqual,
     };
     let (target, operand) = match &compare.operand {
-        Operand::Version(version) => (CompareTarget::Version, TargetUnion::Version(*version)),
-        Operand::Create(create) => (CompareTarget::Create, TargetUnion::CreateRevision(*create)),
-        Operand::Mod(modified) => (CompareTarget::Mod, TargetUnion::ModRevision(*modified)),
-        Operand::Value(value) => (CompareTarget::Value, TargetUnion::Value(value.clone())),
-        Operand::Lease(lease) => (CompareTarget::Lease, TargetUnion::Lease(*lease)),
+        CompareOperand::Version(version) => {
+            (CompareTarget::Version, TargetUnion::Version(*version))
+        }
+        CompareOperand::Create(create) => {
+            (CompareTarget::Create, TargetUnion::CreateRevision(*create))
+        }
+        CompareOperand::Mod(modified) => (CompareTarget::Mod, TargetUnion::ModRevision(*modified)),
+        CompareOperand::Value(value) => (CompareTarget::Value, TargetUnion::Value(value.clone())),
+        CompareOperand::Lease(lease) => (CompareTarget::Lease, TargetUnion::Lease(*lease)),
     };
     pb::Compare {
         result: result as i32,

@@ -186,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn txn_op_header_revision_advances_at_the_first_change() {
+    fn txn_op_responses_report_the_new_revision_from_the_first_write_on() {
         let read = || TxnOpResponse::Range(RangeResult::default());
         let put = || TxnOpResponse::Put(None);
         check(vec![], &[]);

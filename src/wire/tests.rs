@@ -1,12 +1,12 @@
 //! Tests that every command round-trips through the log entry codec, and that invalid entries are rejected.
 
 use crate::state::{
-    Authenticate, Caller, Command, Compare, Credential, DeleteRange, Identity, MemberAdd, MemberOp,
-    MemberPublish, Op, Operand, PasswordHash, Permission, PermissionKind, Put, Range, RawRange,
-    Relation, RoleName, SortOrder, SortTarget, TokenKey, TokenKind, TokenLimits, Txn, TxnOp,
-    UserAdd, UserName, Version,
+    Authenticate, Caller, CallerIdentity, Command, Compare, CompareOperand, CompareOperator,
+    Credential, DeleteRange, MemberAdd, MemberOp, MemberPublish, Op, PasswordHash, Permission,
+    PermissionKind, Put, Range, RawRange, RoleName, SortOrder, SortTarget, TokenKey, TokenKind,
+    TokenLimits, Txn, TxnOp, UserAdd, UserName, Version,
 };
-use crate::wire::entry::{EntryError, decode, encode};
+use crate::wire::entry::{EntryDecodeError, decode, encode};
 use bytes::Bytes;
 use proptest::collection::vec;
 use proptest::prelude::*;
@@ -32,13 +32,13 @@ proptest! {
 }
 
 #[test]
-fn entry_in_a_newer_format_is_rejected_with_its_version() {
+fn log_entry_in_a_newer_format_is_rejected_and_error_names_the_format() {
     let result = decode(&Bytes::from_static(&[2, 0]));
-    assert_eq!(result, Err(EntryError::NewerVersion { found: 2 }));
+    assert_eq!(result, Err(EntryDecodeError::NewerVersion { found: 2 }));
 }
 
 #[test]
-fn login_entry_without_limit_fields_decodes_as_unlimited() {
+fn login_log_entry_without_token_limit_fields_decodes_as_unlimited() {
     // A header with request id 7, and a login of `a` with its prefix hash and epoch 2 but no further fields.
     let hash = [1_u8; 32];
     let fields = [&[0x0a, 1, b'a', 0x52, 32][..], &hash, &[0x58, 2]].concat();
@@ -59,14 +59,14 @@ fn login_entry_without_limit_fields_decodes_as_unlimited() {
 }
 
 #[test]
-fn empty_entry_is_malformed() {
+fn empty_log_entry_is_rejected_as_malformed() {
     assert!(matches!(
         decode(&Bytes::new()),
-        Err(EntryError::Malformed { .. })
+        Err(EntryDecodeError::Malformed { .. })
     ));
     assert!(matches!(
         decode(&Bytes::from_static(&[1])),
-        Err(EntryError::Malformed { .. })
+        Err(EntryDecodeError::Malformed { .. })
     ));
 }
 
@@ -85,9 +85,9 @@ fn caller() -> impl Strategy<Value = Caller> {
         Just(Credential::Certificate),
     ];
     let identity = prop_oneof![
-        Just(Identity::Anonymous),
-        Just(Identity::Internal),
-        (user(), credential).prop_map(|(user, credential)| Identity::User(user, credential)),
+        Just(CallerIdentity::Anonymous),
+        Just(CallerIdentity::Internal),
+        (user(), credential).prop_map(|(user, credential)| CallerIdentity::User(user, credential)),
     ];
     (identity, any::<u64>()).prop_map(|(identity, auth_revision)| Caller {
         identity,
@@ -239,17 +239,17 @@ fn range() -> impl Strategy<Value = Range> {
 
 fn compare() -> impl Strategy<Value = Compare> {
     let relation = prop_oneof![
-        Just(Relation::Equal),
-        Just(Relation::Greater),
-        Just(Relation::Less),
-        Just(Relation::NotEqual),
+        Just(CompareOperator::Equal),
+        Just(CompareOperator::Greater),
+        Just(CompareOperator::Less),
+        Just(CompareOperator::NotEqual),
     ];
     let operand = prop_oneof![
-        any::<i64>().prop_map(Operand::Version),
-        any::<i64>().prop_map(Operand::Create),
-        any::<i64>().prop_map(Operand::Mod),
-        bytes().prop_map(Operand::Value),
-        any::<i64>().prop_map(Operand::Lease),
+        any::<i64>().prop_map(CompareOperand::Version),
+        any::<i64>().prop_map(CompareOperand::Create),
+        any::<i64>().prop_map(CompareOperand::Mod),
+        bytes().prop_map(CompareOperand::Value),
+        any::<i64>().prop_map(CompareOperand::Lease),
     ];
     (raw_range(), relation, operand).prop_map(|(range, relation, operand)| Compare {
         range,

@@ -17,7 +17,7 @@ use etcd_client::{
     Client, Compare, CompareOp, ConnectOptions, EventType, PutOptions, Txn, TxnOp, WatchOptions,
     WatchStream,
 };
-use harness::Cluster;
+use harness::GatehouseCluster;
 use std::time::Duration;
 
 fn block_on(future: impl Future<Output = ()>) {
@@ -25,8 +25,11 @@ fn block_on(future: impl Future<Output = ()>) {
     { runtime }.enable_all().build().unwrap().block_on(future);
 }
 
-async fn connect(cluster: &Cluster, user: Option<&str>) -> Client {
-    let members = cluster.members.iter().map(harness::Member::address);
+async fn connect(cluster: &GatehouseCluster, user: Option<&str>) -> Client {
+    let members = cluster
+        .members
+        .iter()
+        .map(harness::GatehouseMember::address);
     let options = user.map(|name| ConnectOptions::new().with_user(name, "pw"));
     let members: Vec<String> = members.collect();
     Client::connect(members, options).await.unwrap()
@@ -52,7 +55,7 @@ async fn next_events(watch: &mut WatchStream, count: usize) -> Vec<String> {
 
 #[test]
 fn authenticated_client_uses_watch_lease_and_txn_on_three_members() {
-    let cluster = Cluster::start(3, &["--bcrypt-cost=4"]);
+    let cluster = GatehouseCluster::start(3, &["--bcrypt-cost=4"]);
     block_on(async {
         let mut anonymous = connect(&cluster, None).await;
         anonymous.user_add("root", "pw", None).await.unwrap();

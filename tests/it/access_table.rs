@@ -1,8 +1,8 @@
 //! Tests every row of the server's access table (`src/state/auth_requirement.rs`) with every kind of caller: an anonymous caller, a
 //! caller with an invalid token, a user without permissions, a user with permissions, and an administrator.
 
-use crate::client::{Client, block_on};
-use crate::harness::Cluster;
+use crate::client::{GrpcTestClient, block_on};
+use crate::harness::GatehouseCluster;
 use gatehouse::pb::authpb;
 use gatehouse::pb::{etcdserverpb as pb, v3electionpb, v3lockpb};
 use gatehouse::state::{CALLS, CallerClass};
@@ -23,9 +23,9 @@ const ACCESS_ERRORS: [(Code, &str); 3] = [
 ];
 
 #[test]
-fn every_call_enforces_access_table_for_every_kind_of_caller() {
-    let cluster = Cluster::start(1, &["--bcrypt-cost=4"]);
-    let anonymous = Client::anonymous(&cluster.members[0].address());
+fn every_rpc_enforces_its_access_rule_for_every_kind_of_caller() {
+    let cluster = GatehouseCluster::start(1, &["--bcrypt-cost=4"]);
+    let anonymous = GrpcTestClient::anonymous(&cluster.members[0].address());
     let peer = cluster.members[0].peer_url();
     block_on(async {
         set_up(&anonymous).await;
@@ -68,7 +68,7 @@ fn access_error(response: Result<(), Status>) -> Option<String> {
 
 /// Creates three users: the administrator `root`; `alice`, who may read and write every key under `a/`; and `bob`, who
 /// has no permissions.
-async fn set_up(anonymous: &Client) {
+async fn set_up(anonymous: &GrpcTestClient) {
     for name in ["root", "alice", "bob"] {
         let user = pb::AuthUserAddRequest {
             name: name.to_owned(),
@@ -100,7 +100,7 @@ async fn set_up(anonymous: &Client) {
 }
 
 /// Restores the state that the previous call may have changed: auth is enabled, and a key is attached to the lease.
-async fn reset_state(anonymous: &Client) {
+async fn reset_state(anonymous: &GrpcTestClient) {
     anonymous.auth_enable(pb::AuthEnableRequest {}).await.ok();
     let root = anonymous.logged_in("root", "rootpw").await;
     let (id, ttl) = (LEASE, 600);
@@ -115,7 +115,7 @@ async fn reset_state(anonymous: &Client) {
     root.put(put).await.unwrap();
 }
 
-async fn client_for(anonymous: &Client, caller: CallerClass) -> Client {
+async fn client_for(anonymous: &GrpcTestClient, caller: CallerClass) -> GrpcTestClient {
     match caller {
         CallerClass::Anonymous => anonymous.clone(),
         CallerClass::BadToken => anonymous.with_token("token", "aaaaaaaaaaaaaaaa.1"),
@@ -128,7 +128,7 @@ async fn client_for(anonymous: &Client, caller: CallerClass) -> Client {
 /// Sends the RPC named `call`. A request that reads a key or a user reads one of alice's keys or the user `alice`.
 /// Requests that change users, roles or members are built to fail, so that a caller who passes the access check changes
 /// nothing.
-async fn send_call(client: &Client, call: &str, peer: &str) -> Result<(), Status> {
+async fn send_call(client: &GrpcTestClient, call: &str, peer: &str) -> Result<(), Status> {
     match call {
         "Range" | "RangeStream" | "Put" | "DeleteRange" | "Txn" | "Compact" | "Watch" => {
             send_kv_call(client, call).await
@@ -166,7 +166,7 @@ async fn send_call(client: &Client, call: &str, peer: &str) -> Result<(), Status
     }
 }
 
-async fn send_kv_call(client: &Client, call: &str) -> Result<(), Status> {
+async fn send_kv_call(client: &GrpcTestClient, call: &str) -> Result<(), Status> {
     let key = || "a/x".into();
     let range = pb::RangeRequest {
         key: key(),
@@ -206,7 +206,7 @@ async fn send_kv_call(client: &Client, call: &str) -> Result<(), Status> {
 }
 
 /// Creates a watch. The server denies a watch through `cancel_reason`, which this function converts to a status.
-async fn watch(client: &Client, range: pb::RangeRequest) -> Result<(), Status> {
+async fn watch(client: &GrpcTestClient, range: pb::RangeRequest) -> Result<(), Status> {
     let create = pb::WatchCreateRequest {
         key: range.key,
         ..Default::default()
@@ -225,7 +225,7 @@ async fn watch(client: &Client, range: pb::RangeRequest) -> Result<(), Status> {
     }
 }
 
-async fn send_lease_call(client: &Client, call: &str) -> Result<(), Status> {
+async fn send_lease_call(client: &GrpcTestClient, call: &str) -> Result<(), Status> {
     let id = LEASE;
     match call {
         "LeaseGrant" => {
@@ -251,7 +251,7 @@ async fn send_lease_call(client: &Client, call: &str) -> Result<(), Status> {
 
 /// Sends a Lock or Election call. No call blocks, because the lock and the leadership are either free or already held
 /// by alice's lease.
-async fn send_lock_or_election_call(client: &Client, call: &str) -> Result<(), Status> {
+async fn send_lock_or_election_call(client: &GrpcTestClient, call: &str) -> Result<(), Status> {
     let name = || "a/turn".into();
     let leader = v3electionpb::LeaderKey {
         name: name(),
@@ -301,7 +301,7 @@ async fn send_lock_or_election_call(client: &Client, call: &str) -> Result<(), S
     }
 }
 
-async fn send_member_call(client: &Client, call: &str, peer: &str) -> Result<(), Status> {
+async fn send_member_call(client: &GrpcTestClient, call: &str, peer: &str) -> Result<(), Status> {
     let (id, urls) = (NO_MEMBER, vec![peer.to_owned()]);
     match call {
         "MemberList" => {
@@ -335,7 +335,7 @@ async fn send_member_call(client: &Client, call: &str, peer: &str) -> Result<(),
     }
 }
 
-async fn send_role_call(client: &Client, call: &str) -> Result<(), Status> {
+async fn send_role_call(client: &GrpcTestClient, call: &str) -> Result<(), Status> {
     let (known, unknown) = ("app".to_owned(), "nothing".to_owned());
     match call {
         "RoleAdd" => {
@@ -373,7 +373,7 @@ async fn send_role_call(client: &Client, call: &str) -> Result<(), Status> {
     }
 }
 
-async fn send_user_call(client: &Client, call: &str) -> Result<(), Status> {
+async fn send_user_call(client: &GrpcTestClient, call: &str) -> Result<(), Status> {
     let (known, unknown) = ("alice".to_owned(), "nobody".to_owned());
     match call {
         "AuthStatus" => client.auth_status(pb::AuthStatusRequest {}).await.map(drop),

@@ -1,8 +1,8 @@
 //! Tests that continuous auth changes neither fail nor stall the requests of users whom they do not affect.
 
-use crate::client::{Client, block_on};
+use crate::client::{GrpcTestClient, block_on};
 use crate::etcdctl::set_up_auth;
-use crate::harness::Cluster;
+use crate::harness::GatehouseCluster;
 use gatehouse::pb::etcdserverpb as pb;
 use pb::compare::{CompareResult, CompareTarget, TargetUnion};
 use std::cell::Cell;
@@ -22,8 +22,8 @@ const WORKERS: usize = 4;
 const CALLS: usize = 120;
 
 #[test]
-fn unrelated_auth_changes_fail_no_request_and_at_most_halve_throughput() {
-    let cluster = Cluster::start(3, &["--bcrypt-cost=4"]);
+fn unrelated_auth_changes_cause_no_errors_and_at_most_halve_throughput() {
+    let cluster = GatehouseCluster::start(3, &["--bcrypt-cost=4"]);
     let (root, _) = set_up_auth(&cluster.addresses());
     root.run("role grant-permission reader readwrite foo fop")
         .assert_stdout("Role reader updated\n");
@@ -58,7 +58,7 @@ fn unrelated_auth_changes_fail_no_request_and_at_most_halve_throughput() {
 
 /// Adds roles until the stop flag is set, and returns how many it added.
 async fn add_roles(address: String, round: usize, at: usize, stop: Rc<Cell<bool>>) -> usize {
-    let admin = Client::anonymous(&address)
+    let admin = GrpcTestClient::anonymous(&address)
         .logged_in("root", "rootpw")
         .await;
     let mut added = 0;
@@ -79,7 +79,7 @@ async fn time_workload(addresses: &[String]) -> Duration {
     let mut workers = JoinSet::new();
     let mut clients = Vec::new();
     for address in addresses {
-        let client = Client::anonymous(address);
+        let client = GrpcTestClient::anonymous(address);
         clients.push(client.logged_in("alice", "alicepw").await);
     }
     let start = Instant::now();
@@ -90,7 +90,7 @@ async fn time_workload(addresses: &[String]) -> Duration {
     start.elapsed()
 }
 
-async fn run_worker(clients: Vec<Client>, worker: usize) {
+async fn run_worker(clients: Vec<GrpcTestClient>, worker: usize) {
     let key = format!("foo/{worker}");
     for call in 0..CALLS {
         let client = &clients[(worker + call) % clients.len()];
@@ -106,7 +106,7 @@ async fn run_worker(clients: Vec<Client>, worker: usize) {
     }
 }
 
-async fn create_or_read(client: &Client, key: &str) -> Result<(), Status> {
+async fn create_or_read(client: &GrpcTestClient, key: &str) -> Result<(), Status> {
     let key = bytes::Bytes::from(key.to_owned());
     let put = pb::PutRequest {
         key: key.clone(),

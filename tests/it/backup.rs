@@ -1,16 +1,16 @@
 //! Tests of saving a backup and restoring a new cluster from it.
 
-use crate::client::{Client, block_on, grpc_error};
+use crate::client::{GrpcTestClient, block_on, grpc_error};
 use crate::cluster::assert_members_agree;
 use crate::etcdctl::{Etcdctl, set_up_auth};
-use crate::harness::{Cluster, Member, gatehouse, run_to_exit};
+use crate::harness::{GatehouseCluster, GatehouseMember, gatehouse, run_to_exit};
 use gatehouse::pb::etcdserverpb as pb;
 use std::fs;
 use std::path::Path;
 use std::process::{Command, Output};
 
 /// Returns the `gatehouse restore` command that creates the data directory of `member` from `backup`.
-pub(crate) fn restore_command(member: &Member, backup: &Path) -> Command {
+pub(crate) fn restore_command(member: &GatehouseMember, backup: &Path) -> Command {
     let mut command = gatehouse();
     command.arg("restore").arg(backup).arg("--data-dir");
     command.arg(&member.data_dir);
@@ -34,7 +34,7 @@ pub(crate) fn assert_failed(output: &Output, expected: &str) {
 
 #[test]
 fn restored_cluster_has_backup_data_and_rejects_old_tokens() {
-    let old = Cluster::start(1, &["--bcrypt-cost=4"]);
+    let old = GatehouseCluster::start(1, &["--bcrypt-cost=4"]);
     let (root, alice) = set_up_auth(&old.addresses());
     root.run("put foo 1").assert_stdout("OK\n");
     root.run("put foo 2").assert_stdout("OK\n");
@@ -42,7 +42,7 @@ fn restored_cluster_has_backup_data_and_rejects_old_tokens() {
     let backup = old.directory().join("backup.db");
     let path = backup.to_str().unwrap();
     let token = block_on(async {
-        let client = Client::anonymous(&old.members[0].address());
+        let client = GrpcTestClient::anonymous(&old.members[0].address());
         client.login("root", "rootpw").await.unwrap()
     });
 
@@ -63,7 +63,7 @@ fn restored_cluster_has_backup_data_and_rejects_old_tokens() {
     root.run(&format!("snapshot status {path} --write-out=json"))
         .assert_stdout(&status);
 
-    let mut new = Cluster::prepare(3, &["--bcrypt-cost=4"]);
+    let mut new = GatehouseCluster::prepare(3, &["--bcrypt-cost=4"]);
     for member in &mut new.members {
         let restored = run_to_exit(restore_command(member, &backup));
         assert!(restored.status.success(), "{restored:?}");
@@ -81,7 +81,7 @@ fn restored_cluster_has_backup_data_and_rejects_old_tokens() {
     assert!(ctl.run("lease list").stdout.starts_with("found 1 leases"));
     block_on(async {
         let clients = new.members.iter();
-        let clients = clients.map(|member| Client::anonymous(&member.address()));
+        let clients = clients.map(|member| GrpcTestClient::anonymous(&member.address()));
         let mut roots = Vec::new();
         for client in clients {
             let stale = client.with_token("token", &token);
@@ -108,7 +108,7 @@ fn restored_cluster_has_backup_data_and_rejects_old_tokens() {
 fn backup_in_legacy_format_is_restored() {
     let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/it/testdata");
     let stored = directory.join("gatehouse-6.backup");
-    let mut new = Cluster::prepare(1, &["--bcrypt-cost=4"]);
+    let mut new = GatehouseCluster::prepare(1, &["--bcrypt-cost=4"]);
     let intact = fs::read(&stored).unwrap();
     let damaged = new.directory().join("damaged.db");
     for (offset, reason) in [
@@ -136,14 +136,14 @@ fn backup_in_legacy_format_is_restored() {
 
 #[test]
 fn invalid_backup_is_rejected_and_leaves_no_files() {
-    let old = Cluster::start(1, &[]);
+    let old = GatehouseCluster::start(1, &[]);
     let ctl = Etcdctl::anonymous(&old.addresses());
     ctl.run("put foo secret").assert_stdout("OK\n");
     let backup = old.directory().join("backup.db");
     let save = format!("snapshot save {}", backup.display());
     assert_eq!(ctl.run(&save).code, 0);
     let intact = fs::read(&backup).unwrap();
-    let new = Cluster::prepare(1, &[]);
+    let new = GatehouseCluster::prepare(1, &[]);
     let member = &new.members[0];
     let damaged = |change: &dyn Fn(&mut Vec<u8>)| {
         let mut bytes = intact.clone();
@@ -174,7 +174,7 @@ fn invalid_backup_is_rejected_and_leaves_no_files() {
 /// Without a quorum the cluster cannot serve a backup, but one member's data directory is enough to restore from.
 #[test]
 fn cluster_without_quorum_is_restored_from_one_data_directory() {
-    let mut old = Cluster::start(3, &["--bcrypt-cost=4"]);
+    let mut old = GatehouseCluster::start(3, &["--bcrypt-cost=4"]);
     let (root, _) = set_up_auth(&old.addresses());
     root.run("put foo 1").assert_stdout("OK\n");
     let last = Etcdctl::user(&old.members[0].address(), "root:rootpw");
@@ -201,7 +201,7 @@ fn cluster_without_quorum_is_restored_from_one_data_directory() {
     let saved = save(&old.members[0].data_dir);
     assert!(saved.status.success(), "{saved:?}");
 
-    let mut new = Cluster::prepare(1, &["--bcrypt-cost=4"]);
+    let mut new = GatehouseCluster::prepare(1, &["--bcrypt-cost=4"]);
     let restored = run_to_exit(restore_command(&new.members[0], &backup));
     assert!(restored.status.success(), "{restored:?}");
     new.members[0].start();
@@ -213,8 +213,8 @@ fn cluster_without_quorum_is_restored_from_one_data_directory() {
 /// With auth enabled, a member needs a quorum to verify that the caller of Snapshot is an administrator. With auth
 /// disabled, there is nothing to verify.
 #[test]
-fn member_without_quorum_serves_snapshot_only_with_auth_disabled() {
-    let mut old = Cluster::start(3, &["--bcrypt-cost=4"]);
+fn member_without_quorum_serves_snapshot_rpc_only_with_auth_disabled() {
+    let mut old = GatehouseCluster::start(3, &["--bcrypt-cost=4"]);
     let backup = old.directory().join("backup.db");
     let save = format!("snapshot save {}", backup.display());
     Etcdctl::anonymous(&old.addresses())
@@ -228,7 +228,7 @@ fn member_without_quorum_serves_snapshot_only_with_auth_disabled() {
     survivor
         .run(&save)
         .assert_stdout(&format!("Snapshot saved at {}\n", backup.display()));
-    let mut new = Cluster::prepare(1, &[]);
+    let mut new = GatehouseCluster::prepare(1, &[]);
     let restored = run_to_exit(restore_command(&new.members[0], &backup));
     assert!(restored.status.success(), "{restored:?}");
     new.members[0].start();

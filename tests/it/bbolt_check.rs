@@ -1,9 +1,9 @@
 //! Validates every page of Gatehouse's snapshots with `bbolt check` (Go module `go.etcd.io/bbolt/cmd/bbolt`). If the
 //! tool is not installed, the test prints a notice and passes.
 
-use crate::client::{Client, block_on};
+use crate::client::{GrpcTestClient, block_on};
 use crate::etcdctl::Etcdctl;
-use crate::harness::{Cluster, run_to_exit, scratch_dir};
+use crate::harness::{GatehouseCluster, run_to_exit, scratch_dir};
 use crate::rng::Rng;
 use gatehouse::pb::etcdserverpb as pb;
 use std::process::Command;
@@ -17,7 +17,7 @@ const SNAPSHOTS: usize = 10;
 const LARGE: usize = 1_572_864 - 200;
 
 /// Applies a random batch of puts, sometimes followed by a lease grant and a delete, and sometimes by a compaction.
-async fn apply_random_changes(client: &Client, rng: &mut Rng) {
+async fn apply_random_changes(client: &GrpcTestClient, rng: &mut Rng) {
     let mut revision = 0;
     for _ in 0..rng.below(300) {
         let length = [1, 8, 40, 1000][rng.below(4)];
@@ -63,8 +63,8 @@ fn snapshots_pass_bbolt_check() {
     let file = directory.path().join("snapshot.db");
     for seed in 0..MEMBERS {
         let mut rng = Rng::new(seed);
-        let member = Cluster::start_in_memory(&[]);
-        let client = Client::anonymous(&member.addresses());
+        let member = GatehouseCluster::start_in_memory(&[]);
+        let client = GrpcTestClient::anonymous(&member.addresses());
         let ctl = Etcdctl::anonymous(&member.addresses());
         for _ in 0..SNAPSHOTS {
             let saved = ctl.run(&format!("snapshot save {}", file.display()));

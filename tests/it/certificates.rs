@@ -1,7 +1,7 @@
 //! Tests of client TLS, peer TLS and client certificate authentication.
 
 use crate::etcdctl::{Etcdctl, set_up_auth_with};
-use crate::harness::{Cluster, free_port, gatehouse, run_to_exit};
+use crate::harness::{GatehouseCluster, free_port, gatehouse, run_to_exit};
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::version::{TLS12, TLS13};
@@ -25,19 +25,19 @@ pub(crate) fn tls_flags(certificate: &Path) -> Vec<String> {
     all.split(' ').map(ToOwned::to_owned).collect()
 }
 
-fn start_tls_cluster(size: usize, certificate: &Path) -> Cluster {
-    Cluster::start_tls(size, &tls_flags(certificate))
+fn start_tls_cluster(size: usize, certificate: &Path) -> GatehouseCluster {
+    GatehouseCluster::start_tls(size, &tls_flags(certificate))
 }
 
 /// Returns an `etcdctl` wrapper that connects to `cluster` with the client certificate `name`.
-pub(crate) fn etcdctl_with_cert(cluster: &Cluster, name: &str) -> Etcdctl {
+pub(crate) fn etcdctl_with_cert(cluster: &GatehouseCluster, name: &str) -> Etcdctl {
     let flags =
         format!("--cacert={TLS_DIR}/ca.crt --cert={TLS_DIR}/{name}.crt --key={TLS_DIR}/{name}.key");
     Etcdctl::anonymous(&cluster.client_urls()).with_flags(&flags)
 }
 
 #[test]
-fn certificate_cn_identifies_caller_without_token() {
+fn client_certificate_cn_identifies_a_caller_that_sends_no_token() {
     let cluster = start_tls_cluster(3, Path::new(&format!("{TLS_DIR}/member.crt")));
     let alice = etcdctl_with_cert(&cluster, "alice");
     alice.run("put foo bar").assert_stdout("OK\n");
@@ -81,7 +81,7 @@ fn revoked_client_certificate_is_rejected_without_restart() {
     let mut flags = tls_flags(Path::new(&format!("{TLS_DIR}/member.crt")));
     let crl_flag = |flag: &str| format!("--{flag}={}", crl.display());
     flags.extend(["client-crl-file", "peer-crl-file"].map(crl_flag));
-    let cluster = Cluster::start_tls(3, &flags);
+    let cluster = GatehouseCluster::start_tls(3, &flags);
     let alice =
         etcdctl_with_cert(&cluster, "alice").with_flags("--dial-timeout=1s --command-timeout=2s");
     alice.run("put foo bar").assert_stdout("OK\n");
@@ -101,7 +101,7 @@ fn members_with_revoked_peer_certificate_cannot_form_quorum() {
     fs::copy(format!("{TLS_DIR}/nobody-revoked.crl"), &crl).unwrap();
     let mut flags = tls_flags(Path::new(&format!("{TLS_DIR}/member.crt")));
     flags.push(format!("--peer-crl-file={}", crl.display()));
-    let mut cluster = Cluster::start_tls(3, &flags);
+    let mut cluster = GatehouseCluster::start_tls(3, &flags);
     fs::copy(format!("{TLS_DIR}/member-revoked.crl"), &crl).unwrap();
     for member in &mut cluster.members {
         member.kill();
@@ -172,8 +172,8 @@ fn invalid_tls_flags_are_reported_at_startup() {
 #[test]
 fn auto_tls_generates_certificates_that_survive_restart() {
     let flags = ["--auto-tls", "--peer-auto-tls", "--bcrypt-cost=4"].map(ToOwned::to_owned);
-    let mut cluster = Cluster::start_tls(3, &flags);
-    let certificate = |cluster: &Cluster| {
+    let mut cluster = GatehouseCluster::start_tls(3, &flags);
+    let certificate = |cluster: &GatehouseCluster| {
         let directory = cluster.members[0].data_dir.join("fixtures/client");
         fs::read_to_string(directory.join("cert.pem")).unwrap()
     };
@@ -246,7 +246,7 @@ fn only_configured_tls_versions_and_cipher_suites_are_negotiated() {
             "--cert-file={TLS_DIR}/member.crt --key-file={TLS_DIR}/member.key --peer-auto-tls {flag}"
         );
         let flags: Vec<String> = files.split(' ').map(ToOwned::to_owned).collect();
-        let cluster = Cluster::start_tls(1, &flags);
+        let cluster = GatehouseCluster::start_tls(1, &flags);
         let address = cluster.members[0].address();
         for (version, expected) in [(&TLS12, with_1_2), (&TLS13, with_1_3)] {
             let found = negotiated_suite(&address, version);

@@ -19,7 +19,7 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// gRPC connection to one member, with an optional credential.
 #[derive(Clone)]
-pub(crate) struct Client {
+pub(crate) struct GrpcTestClient {
     channel: Channel,
     /// The gRPC metadata key under which the auth token is sent, and the token itself.
     token: Option<(&'static str, String)>,
@@ -43,7 +43,7 @@ pub(crate) fn grpc_error<T>(response: Result<T, Status>) -> Option<(i32, String)
 
 macro_rules! calls {
     ($pb:ident; $($(#[$doc:meta])* $name:ident: $client:ident, $request:ident => $response:ident;)*) => {
-        impl Client {
+        impl GrpcTestClient {
             $(
                 $(#[$doc])*
                 pub(crate) async fn $name(&self, message: $pb::$request) -> Result<$pb::$response, Status> {
@@ -112,30 +112,30 @@ calls! { pb;
     member_promote: ClusterClient, MemberPromoteRequest => MemberPromoteResponse;
 }
 
-impl Client {
+impl GrpcTestClient {
     /// Creates a client for `address` that sends no credential.
-    pub(crate) fn anonymous(address: &str) -> Client {
-        Client::from_channel(Channel::new(address, ChannelOptions::default()))
+    pub(crate) fn anonymous(address: &str) -> GrpcTestClient {
+        GrpcTestClient::from_channel(Channel::new(address, ChannelOptions::default()))
     }
 
     /// Creates a client that uses an existing channel and sends no credential.
-    pub(crate) fn from_channel(channel: Channel) -> Client {
-        Client {
+    pub(crate) fn from_channel(channel: Channel) -> GrpcTestClient {
+        GrpcTestClient {
             channel,
             token: None,
         }
     }
 
     /// Returns a client on the same connection that sends `token` under the metadata key `key`.
-    pub(crate) fn with_token(&self, key: &'static str, token: &str) -> Client {
-        Client {
+    pub(crate) fn with_token(&self, key: &'static str, token: &str) -> GrpcTestClient {
+        GrpcTestClient {
             token: Some((key, token.to_owned())),
             ..self.clone()
         }
     }
 
     /// Logs in and returns a client on the same connection that sends the resulting token.
-    pub(crate) async fn logged_in(&self, name: &str, password: &str) -> Client {
+    pub(crate) async fn logged_in(&self, name: &str, password: &str) -> GrpcTestClient {
         let token = self.login(name, password).await.unwrap();
         self.with_token("token", &token)
     }

@@ -1,8 +1,8 @@
 //! Tests of a three-member cluster: acknowledged writes survive crashes, and members stay consistent.
 
-use crate::client::{Client, block_on, grpc_error};
+use crate::client::{GrpcTestClient, block_on, grpc_error};
 use crate::etcdctl::set_up_auth;
-use crate::harness::{Cluster, WAIT_TIMEOUT};
+use crate::harness::{GatehouseCluster, WAIT_TIMEOUT};
 use gatehouse::pb::etcdserverpb as pb;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -28,7 +28,7 @@ pub(crate) async fn retry<T, E: std::fmt::Display>(
 }
 
 /// Waits for a leader and returns its index in `clients`.
-pub(crate) async fn find_leader(clients: &[Client]) -> usize {
+pub(crate) async fn find_leader(clients: &[GrpcTestClient]) -> usize {
     retry("a leader", async || {
         for (at, client) in clients.iter().enumerate() {
             let status = client.status(pb::StatusRequest {}).await;
@@ -48,7 +48,7 @@ pub(crate) async fn find_leader(clients: &[Client]) -> usize {
 
 /// Writes numbered keys through one member until `stop` is set, and records each acknowledged write.
 pub(crate) async fn write_until(
-    client: Client,
+    client: GrpcTestClient,
     name: String,
     stop: Arc<AtomicBool>,
     acknowledged: Arc<Mutex<BTreeMap<String, String>>>,
@@ -70,20 +70,20 @@ pub(crate) async fn write_until(
 
 #[test]
 fn acknowledged_writes_survive_leader_kill_and_members_converge() {
-    let mut cluster = Cluster::start(3, &["--bcrypt-cost=4"]);
+    let mut cluster = GatehouseCluster::start(3, &["--bcrypt-cost=4"]);
     set_up_auth(&cluster.addresses());
     block_on(async {
-        let anonymous: Vec<Client> = cluster
+        let anonymous: Vec<GrpcTestClient> = cluster
             .members
             .iter()
-            .map(|member| Client::anonymous(&member.address()))
+            .map(|member| GrpcTestClient::anonymous(&member.address()))
             .collect();
         // The token from a single login must be valid on every member.
         let token = retry("a login", async || {
             anonymous[0].login("root", "rootpw").await
         })
         .await;
-        let clients: Vec<Client> = anonymous
+        let clients: Vec<GrpcTestClient> = anonymous
             .iter()
             .map(|client| client.with_token("token", &token))
             .collect();
@@ -142,7 +142,10 @@ fn acknowledged_writes_survive_leader_kill_and_members_converge() {
 }
 
 /// Asserts that the member behind `client` has every acknowledged write.
-pub(crate) async fn assert_has_writes(client: &Client, acknowledged: &BTreeMap<String, String>) {
+pub(crate) async fn assert_has_writes(
+    client: &GrpcTestClient,
+    acknowledged: &BTreeMap<String, String>,
+) {
     let everything = pb::RangeRequest {
         key: "foo/".into(),
         range_end: "foo0".into(),
@@ -161,7 +164,7 @@ pub(crate) async fn assert_has_writes(client: &Client, acknowledged: &BTreeMap<S
 
 /// Asserts that all members, once they are at the same applied index, report the same hashes of their keys, their auth
 /// state and the results of all applied log entries.
-pub(crate) async fn assert_members_agree(clients: &[Client]) {
+pub(crate) async fn assert_members_agree(clients: &[GrpcTestClient]) {
     retry(
         "waiting for all members to reach the same applied index",
         async || {
@@ -195,13 +198,13 @@ pub(crate) async fn assert_members_agree(clients: &[Client]) {
 
 #[test]
 fn new_token_is_immediately_valid_on_every_member() {
-    let cluster = Cluster::start(3, &["--bcrypt-cost=4"]);
+    let cluster = GatehouseCluster::start(3, &["--bcrypt-cost=4"]);
     set_up_auth(&cluster.addresses());
     block_on(async {
-        let clients: Vec<Client> = cluster
+        let clients: Vec<GrpcTestClient> = cluster
             .members
             .iter()
-            .map(|member| Client::anonymous(&member.address()))
+            .map(|member| GrpcTestClient::anonymous(&member.address()))
             .collect();
         for round in 0..10 {
             let token = clients[round % 3].login("root", "rootpw").await.unwrap();
@@ -221,7 +224,7 @@ fn new_token_is_immediately_valid_on_every_member() {
 
 #[test]
 fn member_without_quorum_serves_only_status_and_serializable_reads() {
-    let mut cluster = Cluster::start(
+    let mut cluster = GatehouseCluster::start(
         3,
         &[
             "--bcrypt-cost=4",
@@ -230,7 +233,7 @@ fn member_without_quorum_serves_only_status_and_serializable_reads() {
         ],
     );
     block_on(async {
-        let client = Client::anonymous(&cluster.members[0].address());
+        let client = GrpcTestClient::anonymous(&cluster.members[0].address());
         client.set("foo", "bar").await.unwrap();
         cluster.members[1].kill();
         cluster.members[2].kill();

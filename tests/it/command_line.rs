@@ -1,6 +1,6 @@
 //! Tests of command-line validation, startup errors and exit codes.
 
-use crate::harness::{Cluster, gatehouse, run_to_exit};
+use crate::harness::{GatehouseCluster, gatehouse, run_to_exit};
 use std::net::{Ipv4Addr, TcpListener};
 use std::os::unix::fs::PermissionsExt as _;
 use std::process::Output;
@@ -89,7 +89,7 @@ fn environment_variables_set_flags_and_command_line_overrides_them() {
 
 #[test]
 fn port_in_use_error_names_the_address() {
-    let cluster = Cluster::prepare(1, &[]);
+    let cluster = GatehouseCluster::prepare(1, &[]);
     let member = &cluster.members[0];
     let port: u16 = member
         .address()
@@ -107,7 +107,7 @@ fn port_in_use_error_names_the_address() {
 
 #[test]
 fn data_directory_is_locked_and_accessible_only_to_its_owner() {
-    let cluster = Cluster::start(1, &[]);
+    let cluster = GatehouseCluster::start(1, &[]);
     let member = &cluster.members[0];
     let mode = std::fs::metadata(&member.data_dir)
         .unwrap()
@@ -116,7 +116,7 @@ fn data_directory_is_locked_and_accessible_only_to_its_owner() {
     assert_eq!(mode & 0o777, 0o700);
 
     // The second member has its own ports, so only the shared data directory can make it fail.
-    let mut other = Cluster::prepare(1, &[]);
+    let mut other = GatehouseCluster::prepare(1, &[]);
     other.members[0].data_dir = member.data_dir.clone();
     let output = run_to_exit(other.members[0].command());
     assert_eq!(output.status.code(), Some(1), "{}", stderr(&output));
@@ -125,14 +125,14 @@ fn data_directory_is_locked_and_accessible_only_to_its_owner() {
 
 #[test]
 fn member_exits_with_code_0_on_sigterm() {
-    let mut cluster = Cluster::start(1, &[]);
+    let mut cluster = GatehouseCluster::start(1, &[]);
     let status = cluster.members[0].terminate();
     assert_eq!(status.code(), Some(0), "{}", cluster.members[0].log());
 }
 
 #[test]
 fn empty_environment_variable_is_ignored() {
-    let cluster = Cluster::prepare(1, &["--election-timeout=100"]);
+    let cluster = GatehouseCluster::prepare(1, &["--election-timeout=100"]);
     let mut command = cluster.members[0].command();
     for name in [
         "AUTO_TLS",
@@ -150,7 +150,7 @@ fn empty_environment_variable_is_ignored() {
 
 #[test]
 fn member_refuses_to_start_in_etcd_data_directory() {
-    let cluster = Cluster::prepare(1, &[]);
+    let cluster = GatehouseCluster::prepare(1, &[]);
     let member = &cluster.members[0];
     std::fs::create_dir_all(member.data_dir.join("member/snap")).unwrap();
     let output = run_to_exit(member.command());
@@ -160,8 +160,8 @@ fn member_refuses_to_start_in_etcd_data_directory() {
 }
 
 #[test]
-fn unused_tls_flags_are_logged() {
-    let mut cluster = Cluster::start(1, &["--cert-file=none.crt", "--peer-auto-tls"]);
+fn tls_flags_that_have_no_effect_are_reported_in_the_log() {
+    let mut cluster = GatehouseCluster::start(1, &["--cert-file=none.crt", "--peer-auto-tls"]);
     cluster.members[0].terminate();
     let log = cluster.members[0].log();
     for flag in ["--cert-file has no effect", "--peer-auto-tls has no effect"] {

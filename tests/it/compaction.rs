@@ -2,7 +2,7 @@
 
 use crate::etcd::{EtcdCluster, EtcdVersion};
 use crate::etcdctl::Etcdctl;
-use crate::harness::{Cluster, eventually, scratch_dir};
+use crate::harness::{GatehouseCluster, eventually, scratch_dir};
 use std::time::{Duration, Instant};
 
 const FLAG: &str = "--auto-compaction-retention=2s";
@@ -41,7 +41,7 @@ fn compacted_read_errors(address: &str) -> Vec<String> {
 
 #[test]
 fn auto_compaction_removes_revisions_past_retention_like_etcd() {
-    let cluster = Cluster::start(1, &[FLAG]);
+    let cluster = GatehouseCluster::start(1, &[FLAG]);
     let ours = compacted_read_errors(&cluster.members[0].address());
     let compacted = "Error: etcdserver: mvcc: required revision has been compacted";
     assert_eq!(ours, [compacted, compacted]);

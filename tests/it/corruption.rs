@@ -3,12 +3,12 @@
 
 use crate::backup::restore_command;
 use crate::etcdctl::Etcdctl;
-use crate::harness::{Cluster, eventually, run_to_exit};
+use crate::harness::{GatehouseCluster, eventually, run_to_exit};
 use std::path::PathBuf;
 
 /// Starts a single-member cluster, sets `foo` to `value`, and returns the cluster and the path of its backup.
-fn cluster_with_backup(value: &str) -> (Cluster, PathBuf) {
-    let cluster = Cluster::start(1, &[]);
+fn cluster_with_backup(value: &str) -> (GatehouseCluster, PathBuf) {
+    let cluster = GatehouseCluster::start(1, &[]);
     let ctl = Etcdctl::anonymous(&cluster.addresses());
     ctl.run(&format!("put foo {value}")).assert_stdout("OK\n");
     let backup = cluster.directory().join("backup.db");
@@ -18,10 +18,11 @@ fn cluster_with_backup(value: &str) -> (Cluster, PathBuf) {
 }
 
 #[test]
-fn diverged_member_fails_initial_check_and_raises_corrupt_alarm() {
+fn diverged_member_fails_initial_corruption_check_and_triggers_corrupt_alarm() {
     let ((_right, right), (_wrong, wrong)) =
         (cluster_with_backup("right"), cluster_with_backup("wrong"));
-    let mut cluster = Cluster::prepare(3, &["--initial-corrupt-check", "--corrupt-check-time=0s"]);
+    let mut cluster =
+        GatehouseCluster::prepare(3, &["--initial-corrupt-check", "--corrupt-check-time=0s"]);
     for (member, backup) in cluster.members.iter().zip([&right, &right, &wrong]) {
         let restored = run_to_exit(restore_command(member, backup));
         assert!(restored.status.success(), "{restored:?}");

@@ -2,7 +2,7 @@
 //!
 //! If etcd is not installed, tests print a notice and skip their assertions about etcd.
 
-use crate::client::{Client, block_on, grpc_error};
+use crate::client::{GrpcTestClient, block_on, grpc_error};
 use crate::harness::{eventually, free_port};
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -102,7 +102,7 @@ impl EtcdCluster {
                 if let Some(status) = ended {
                     panic!("etcd exited with {status}:\n{}", etcd.log(at));
                 }
-                let client = Client::anonymous(&etcd.addresses()[at]);
+                let client = GrpcTestClient::anonymous(&etcd.addresses()[at]);
                 // With auth enabled, an anonymous read fails with `InvalidArgument` (3), which also shows that the
                 // member is up.
                 let refused = grpc_error(block_on(client.get("any")));
@@ -187,7 +187,7 @@ impl Drop for EtcdCluster {
 }
 
 #[test]
-fn version_is_compared_with_release_of_its_own_minor_series() {
+fn etcd_version_is_compared_with_the_fix_release_of_its_own_minor_series() {
     let version = |text: &str| EtcdVersion::parse(text).unwrap();
     let fixed = ["3.4.42", "3.5.28", "3.6.9"].map(version);
     for (release, before) in [

@@ -3,7 +3,9 @@
 use crate::certificates::{TLS_DIR, etcdctl_with_cert};
 use crate::etcd::EtcdVersion;
 use crate::etcdctl::Etcdctl;
-use crate::harness::{Cluster, Member, WAIT_TIMEOUT, free_port, gatehouse, run_to_exit};
+use crate::harness::{
+    GatehouseCluster, GatehouseMember, WAIT_TIMEOUT, free_port, gatehouse, run_to_exit,
+};
 use crate::http::http_request;
 use std::fs;
 use std::io::{Read as _, Write as _};
@@ -14,14 +16,14 @@ use std::process::Command;
 
 /// A single member that has ports and a directory but is not started yet. The test starts it with a custom command
 /// line.
-struct StandaloneMember(Cluster);
+struct StandaloneMember(GatehouseCluster);
 
 impl StandaloneMember {
     fn new() -> StandaloneMember {
-        StandaloneMember(Cluster::prepare(1, &[]))
+        StandaloneMember(GatehouseCluster::prepare(1, &[]))
     }
 
-    fn member(&self) -> &Member {
+    fn member(&self) -> &GatehouseMember {
         &self.0.members[0]
     }
 
@@ -251,9 +253,13 @@ fn member_serves_tls_and_plaintext_listeners_together() {
 
 #[test]
 fn cluster_forms_when_one_of_two_peer_urls_is_unreachable() {
-    let mut cluster = Cluster::prepare(2, &[]);
+    let mut cluster = GatehouseCluster::prepare(2, &[]);
     let unreachable = format!("http://127.0.0.1:{}", free_port());
-    let urls: Vec<String> = cluster.members.iter().map(Member::peer_url).collect();
+    let urls: Vec<String> = cluster
+        .members
+        .iter()
+        .map(GatehouseMember::peer_url)
+        .collect();
     let all = format!("m0={},m1={unreachable},m1={}", urls[0], urls[1]);
     for member in &mut cluster.members {
         member.set_initial_cluster("new", &all);
@@ -276,7 +282,7 @@ fn cluster_forms_when_one_of_two_peer_urls_is_unreachable() {
 }
 
 #[test]
-fn log_is_appended_to_configured_outputs_in_zap_json_format() {
+fn log_output_is_appended_to_configured_files_in_zap_json_format() {
     let mut standalone = StandaloneMember::new();
     let path = standalone.0.directory().join("etcd.log");
     fs::write(&path, "of the last start\n").unwrap();
@@ -363,7 +369,7 @@ fn stream_limit_and_keepalive_flags_apply_to_http2_connections() {
         "--grpc-keepalive-interval=100ms",
         "--grpc-keepalive-timeout=0.2s",
     ];
-    let cluster = Cluster::start(1, &flags);
+    let cluster = GatehouseCluster::start(1, &flags);
     let frames = read_frames_until_close(&cluster.members[0].address());
     let settings = &frames.iter().find(|(kind, _)| *kind == SETTINGS).unwrap().1;
     // Setting 3 is `SETTINGS_MAX_CONCURRENT_STREAMS`.
@@ -377,7 +383,7 @@ fn stream_limit_and_keepalive_flags_apply_to_http2_connections() {
 }
 
 #[test]
-fn every_flag_in_etcd_help_is_documented() {
+fn every_flag_in_etcd_help_output_is_listed_in_the_flags_document() {
     let Some(EtcdVersion(_)) = EtcdVersion::installed() else {
         return;
     };

@@ -1,10 +1,10 @@
 //! Tests of migrating data from etcd to Gatehouse and back through snapshots.
 
 use crate::backup::{assert_failed, restore_command};
-use crate::client::{Client, block_on};
+use crate::client::{GrpcTestClient, block_on};
 use crate::etcd::{EtcdCluster, EtcdVersion};
 use crate::etcdctl::{Etcdctl, set_up_auth};
-use crate::harness::{Cluster, free_port, gatehouse, run_to_exit, scratch_dir};
+use crate::harness::{GatehouseCluster, free_port, gatehouse, run_to_exit, scratch_dir};
 use gatehouse::pb::{authpb, etcdserverpb as pb, mvccpb};
 use pb::request_op::Request;
 use std::collections::BTreeMap;
@@ -49,7 +49,7 @@ impl DataDump {
     }
 
     /// Reads a dump with the administrator client `root`. Past revisions are sampled from revision `oldest` on.
-    async fn read(root: &Client, oldest: i64) -> DataDump {
+    async fn read(root: &GrpcTestClient, oldest: i64) -> DataDump {
         let everything = |revision| pb::RangeRequest {
             key: vec![0].into(),
             range_end: vec![0].into(),
@@ -92,14 +92,14 @@ impl DataDump {
     }
 }
 
-async fn as_root(address: &str) -> Client {
-    let client = Client::anonymous(address);
+async fn as_root(address: &str) -> GrpcTestClient {
+    let client = GrpcTestClient::anonymous(address);
     client.logged_in("root", "rootpw").await
 }
 
 /// Writes more than 20,000 keys, some with earlier versions and some with a lease, and compacts part of the history.
 /// Returns the compaction revision.
-async fn fill(client: &Client) -> i64 {
+async fn fill(client: &GrpcTestClient) -> i64 {
     let id = 7;
     let lease = pb::LeaseGrantRequest { id, ttl: 5000 };
     client.lease_grant(lease).await.unwrap();
@@ -149,8 +149,8 @@ fn snapshot_status(file: &Path, format: &str) -> String {
 }
 
 /// Restores a single-member cluster from `backup` and waits until it is ready.
-fn restore_gatehouse(backup: &Path) -> Cluster {
-    let mut new = Cluster::prepare(1, &["--bcrypt-cost=4"]);
+fn restore_gatehouse(backup: &Path) -> GatehouseCluster {
+    let mut new = GatehouseCluster::prepare(1, &["--bcrypt-cost=4"]);
     let output = run_to_exit(restore_command(&new.members[0], backup));
     assert!(output.status.success(), "{output:?}");
     new.members[0].start();
@@ -186,7 +186,7 @@ fn data_survives_migration_from_etcd_and_back() {
     }
     let etcd = EtcdCluster::start();
     let address = etcd.address();
-    let oldest = block_on(fill(&Client::anonymous(&address)));
+    let oldest = block_on(fill(&GrpcTestClient::anonymous(&address)));
     let (root, _) = set_up_auth(&address);
     let directory = scratch_dir();
     let backup = directory.path().join("etcd.db");
@@ -276,7 +276,7 @@ fn snapshots_of_etcd_3_4_and_3_6_are_restored() {
 
 #[test]
 fn damaged_or_unsupported_etcd_snapshot_is_rejected_and_leaves_no_files() {
-    let new = Cluster::prepare(1, &[]);
+    let new = GatehouseCluster::prepare(1, &[]);
     let intact = fs::read(testdata_path("etcd/3.6.db")).unwrap();
     let directory = scratch_dir();
     let file = directory.path().join("snapshot.db");

@@ -2,22 +2,22 @@
 //! have been part of the cluster and lost its data.
 
 use crate::etcdctl::Etcdctl;
-use crate::harness::{Cluster, Member, WAIT_TIMEOUT, eventually};
+use crate::harness::{GatehouseCluster, GatehouseMember, WAIT_TIMEOUT, eventually};
 use crate::http::client::http_request;
 use std::fs;
 use std::os::unix::net::UnixDatagram;
 
 const WAITING_MESSAGE: &str = "this member has no data, and waits for 1 of";
 
-fn wait_for_waiting_message(member: &Member, times: usize) {
+fn wait_for_waiting_message(member: &GatehouseMember, times: usize) {
     eventually("the member to log that it is waiting for its peers", || {
         (member.log().matches(WAITING_MESSAGE).count() >= times).then_some(())
     });
 }
 
 #[test]
-fn member_without_data_waits_for_quorum_and_reports_it() {
-    let mut cluster = Cluster::prepare(3, &[]);
+fn member_without_data_reports_that_it_is_waiting_for_a_quorum_of_peers() {
+    let mut cluster = GatehouseCluster::prepare(3, &[]);
     let path = cluster.members[0].data_dir.with_extension("notify");
     let systemd = UnixDatagram::bind(&path).unwrap();
     systemd.set_read_timeout(Some(WAIT_TIMEOUT)).unwrap();
@@ -64,8 +64,8 @@ fn member_without_data_waits_for_quorum_and_reports_it() {
 /// The member restarts without its data while all its peers are down, so it cannot learn at first that it was part of
 /// the cluster.
 #[test]
-fn member_that_lost_its_data_waits_for_peers_and_then_exits() {
-    let mut cluster = Cluster::start(3, &[]);
+fn member_that_lost_its_data_exits_once_a_peer_confirms_it_ran_before() {
+    let mut cluster = GatehouseCluster::start(3, &[]);
     let first = Etcdctl::anonymous(&cluster.members[0].address());
     first.run("put key value").assert_stdout("OK\n");
     for member in &mut cluster.members {
@@ -89,8 +89,8 @@ fn member_that_lost_its_data_waits_for_peers_and_then_exits() {
 /// An operator can end up with a journal that is older than the store by restoring the two files from different
 /// backups.
 #[test]
-fn journal_older_than_store_fails_startup_and_names_both_files() {
-    let mut cluster = Cluster::start(1, &[]);
+fn journal_older_than_store_fails_startup_with_error_naming_both_files() {
+    let mut cluster = GatehouseCluster::start(1, &[]);
     let member = &mut cluster.members[0];
     let etcdctl = Etcdctl::anonymous(&member.address());
     let journal = member.data_dir.join("member.journal");

@@ -120,7 +120,7 @@ impl ChildWaiter<'_> {
 }
 
 /// Gatehouse member that runs as a child process and can be stopped and restarted.
-pub(crate) struct Member {
+pub(crate) struct GatehouseMember {
     name: String,
     /// Scheme of the member's URLs: `http` or `https`.
     scheme: &'static str,
@@ -135,7 +135,7 @@ pub(crate) struct Member {
     child: Option<Child>,
 }
 
-impl Member {
+impl GatehouseMember {
     /// Returns the client address as `host:port`.
     pub(crate) fn address(&self) -> String {
         format!("127.0.0.1:{}", self.client_port)
@@ -263,7 +263,7 @@ impl Member {
     }
 }
 
-impl Drop for Member {
+impl Drop for GatehouseMember {
     fn drop(&mut self) {
         if let Some(mut child) = self.child.take() {
             // Errors are ignored because the process may have exited already.
@@ -277,16 +277,16 @@ impl Drop for Member {
 }
 
 /// Gatehouse cluster whose members keep their data and logs in one temporary directory.
-pub(crate) struct Cluster {
+pub(crate) struct GatehouseCluster {
     /// Members in the order of their names `m0`, `m1`, …
-    pub(crate) members: Vec<Member>,
+    pub(crate) members: Vec<GatehouseMember>,
     directory: TempDir,
 }
 
-impl Cluster {
+impl GatehouseCluster {
     /// Starts `size` members, each with `flags`, and waits until all are ready.
-    pub(crate) fn start(size: usize, flags: &[&str]) -> Cluster {
-        let mut cluster = Cluster::prepare(size, flags);
+    pub(crate) fn start(size: usize, flags: &[&str]) -> GatehouseCluster {
+        let mut cluster = GatehouseCluster::prepare(size, flags);
         for member in &mut cluster.members {
             member.start();
         }
@@ -297,21 +297,21 @@ impl Cluster {
     }
 
     /// Starts one member with its data in [`scratch_dir`], and waits until it is ready.
-    pub(crate) fn start_in_memory(flags: &[&str]) -> Cluster {
-        let mut cluster = Cluster::prepare_in(scratch_dir(), 1, flags);
+    pub(crate) fn start_in_memory(flags: &[&str]) -> GatehouseCluster {
+        let mut cluster = GatehouseCluster::prepare_in(scratch_dir(), 1, flags);
         cluster.members[0].start();
         cluster.members[0].wait_until_ready(1);
         cluster
     }
 
     /// Configures `size` members, each with `flags`, without starting them.
-    pub(crate) fn prepare(size: usize, flags: &[&str]) -> Cluster {
-        Cluster::prepare_in(TempDir::new().unwrap(), size, flags)
+    pub(crate) fn prepare(size: usize, flags: &[&str]) -> GatehouseCluster {
+        GatehouseCluster::prepare_in(TempDir::new().unwrap(), size, flags)
     }
 
     /// Configures `size` members with `https` client and peer URLs, without starting them.
-    pub(crate) fn prepare_tls(size: usize, flags: &[&str]) -> Cluster {
-        let mut cluster = Cluster::prepare(size, flags);
+    pub(crate) fn prepare_tls(size: usize, flags: &[&str]) -> GatehouseCluster {
+        let mut cluster = GatehouseCluster::prepare(size, flags);
         for member in &mut cluster.members {
             member.scheme = "https";
             for flag in &mut member.flags {
@@ -322,9 +322,9 @@ impl Cluster {
     }
 
     /// Starts `size` members with `https` client and peer URLs, and waits until all are ready.
-    pub(crate) fn start_tls(size: usize, flags: &[String]) -> Cluster {
+    pub(crate) fn start_tls(size: usize, flags: &[String]) -> GatehouseCluster {
         let flags: Vec<&str> = flags.iter().map(String::as_str).collect();
-        let mut cluster = Cluster::prepare_tls(size, &flags);
+        let mut cluster = GatehouseCluster::prepare_tls(size, &flags);
         for member in &mut cluster.members {
             member.start();
         }
@@ -336,11 +336,15 @@ impl Cluster {
 
     /// Returns the client URLs of all members, separated by commas.
     pub(crate) fn client_urls(&self) -> String {
-        let urls: Vec<String> = self.members.iter().map(Member::client_url).collect();
+        let urls: Vec<String> = self
+            .members
+            .iter()
+            .map(GatehouseMember::client_url)
+            .collect();
         urls.join(",")
     }
 
-    fn prepare_in(directory: TempDir, size: usize, flags: &[&str]) -> Cluster {
+    fn prepare_in(directory: TempDir, size: usize, flags: &[&str]) -> GatehouseCluster {
         let ports: Vec<(u16, u16)> = (0..size).map(|_| (free_port(), free_port())).collect();
         let listed: Vec<String> = ports
             .iter()
@@ -349,7 +353,7 @@ impl Cluster {
             .collect();
         let mut all: Vec<String> = flags.iter().map(ToString::to_string).collect();
         all.push(format!("--initial-cluster={}", listed.join(",")));
-        let member = |(at, (client_port, peer_port)): (usize, (u16, u16))| Member {
+        let member = |(at, (client_port, peer_port)): (usize, (u16, u16))| GatehouseMember {
             name: format!("m{at}"),
             scheme: "http",
             client_port,
@@ -360,7 +364,7 @@ impl Cluster {
             data_dir: directory.path().join(format!("m{at}.data")),
             child: None,
         };
-        Cluster {
+        GatehouseCluster {
             members: ports.into_iter().enumerate().map(member).collect(),
             directory,
         }
@@ -375,7 +379,7 @@ impl Cluster {
     pub(crate) fn addresses(&self) -> String {
         self.members
             .iter()
-            .map(Member::address)
+            .map(GatehouseMember::address)
             .collect::<Vec<_>>()
             .join(",")
     }

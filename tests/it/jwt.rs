@@ -1,8 +1,8 @@
 //! Tests of members that issue or verify JWTs (`--auth-token jwt,…`).
 
-use crate::client::{Client, block_on, grpc_error};
+use crate::client::{GrpcTestClient, block_on, grpc_error};
 use crate::etcdctl::set_up_auth;
-use crate::harness::Cluster;
+use crate::harness::GatehouseCluster;
 use gatehouse::pb::etcdserverpb as pb;
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ fn assert_rejected<T>(response: Result<T, tonic::Status>, (code, text): (i32, &s
 #[test]
 fn jwt_is_valid_on_every_member_until_it_expires() {
     let flag = format!("--auth-token=jwt,sign-method=RS256,priv-key={KEYS}/rsa.key,ttl=4s");
-    let cluster = Cluster::start(3, &[&flag, "--bcrypt-cost=4"]);
+    let cluster = GatehouseCluster::start(3, &[&flag, "--bcrypt-cost=4"]);
     let (root, alice) = set_up_auth(&cluster.addresses());
     root.run("put foo bar").assert_stdout("OK\n");
     alice.run("get foo").assert_stdout("foo\nbar\n");
@@ -25,10 +25,10 @@ fn jwt_is_valid_on_every_member_until_it_expires() {
         .run("put foo bar")
         .assert_error(1, "etcdserver: permission denied");
     block_on(async {
-        let members: Vec<Client> = cluster
+        let members: Vec<GrpcTestClient> = cluster
             .members
             .iter()
-            .map(|member| Client::anonymous(&member.address()))
+            .map(|member| GrpcTestClient::anonymous(&member.address()))
             .collect();
         let token = members[0].login("root", "rootpw").await.unwrap();
         assert_eq!(token.split('.').count(), 3);
@@ -60,7 +60,7 @@ fn jwt_is_valid_on_every_member_until_it_expires() {
 fn member_with_only_public_key_verifies_jwts_but_cannot_issue_them() {
     let signer = format!("--auth-token=jwt,sign-method=ES256,priv-key={KEYS}/p256.key");
     let verifier = format!("--auth-token=jwt,sign-method=ES256,pub-key={KEYS}/p256.crt");
-    let mut cluster = Cluster::prepare(3, &["--bcrypt-cost=4"]);
+    let mut cluster = GatehouseCluster::prepare(3, &["--bcrypt-cost=4"]);
     for (at, member) in cluster.members.iter_mut().enumerate() {
         member
             .flags
@@ -74,8 +74,10 @@ fn member_with_only_public_key_verifies_jwts_but_cannot_issue_them() {
     let (root, _) = set_up_auth(&signing);
     root.run("put foo bar").assert_stdout("OK\n");
     block_on(async {
-        let token = Client::anonymous(&signing).login("root", "rootpw").await;
-        let verifying = Client::anonymous(&cluster.members[1].address());
+        let token = GrpcTestClient::anonymous(&signing)
+            .login("root", "rootpw")
+            .await;
+        let verifying = GrpcTestClient::anonymous(&cluster.members[1].address());
         let root = verifying.with_token("token", &token.unwrap());
         assert_eq!(root.get("foo").await.unwrap().as_deref(), Some("bar"));
         let verify_only = (2, "auth: token signing attempted with verify-only key");
@@ -84,10 +86,10 @@ fn member_with_only_public_key_verifies_jwts_but_cannot_issue_them() {
 }
 
 #[test]
-fn external_jwt_signed_before_auth_enable_is_valid_afterwards() {
+fn externally_signed_jwt_from_before_auth_enable_is_valid_afterwards() {
     let verifier = format!("--auth-token=jwt,sign-method=ES256,pub-key={KEYS}/p256.pub");
-    let cluster = Cluster::start(1, &[&verifier, "--bcrypt-cost=4"]);
-    let anonymous = Client::anonymous(&cluster.members[0].address());
+    let cluster = GatehouseCluster::start(1, &[&verifier, "--bcrypt-cost=4"]);
+    let anonymous = GrpcTestClient::anonymous(&cluster.members[0].address());
     block_on(async {
         let (user, role) = ("root".to_owned(), "root".to_owned());
         let add = pb::AuthUserAddRequest {

@@ -3,10 +3,10 @@
 //!
 //! `GATEHOUSE_KILLS_SECONDS=60 cargo test-real --test it kills -- --nocapture` runs for longer and prints a summary.
 
-use crate::client::{Client, block_on};
+use crate::client::{GrpcTestClient, block_on};
 use crate::cluster::{assert_has_writes, assert_members_agree, retry, write_until};
 use crate::etcdctl::set_up_auth;
-use crate::harness::Cluster;
+use crate::harness::GatehouseCluster;
 use gatehouse::pb::etcdserverpb as pb;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -22,7 +22,11 @@ const DOWNTIME: Duration = Duration::from_millis(100);
 const UPTIME: Duration = Duration::from_millis(600);
 
 /// Adds roles until `stop` is set, and returns the roles whose creation was acknowledged.
-async fn add_roles(client: Client, name: &'static str, stop: Arc<AtomicBool>) -> BTreeSet<String> {
+async fn add_roles(
+    client: GrpcTestClient,
+    name: &'static str,
+    stop: Arc<AtomicBool>,
+) -> BTreeSet<String> {
     let mut added = BTreeSet::new();
     for number in 0.. {
         if stop.load(Ordering::Relaxed) {
@@ -43,10 +47,10 @@ fn acknowledged_changes_survive_repeated_kills() {
     let seconds = std::env::var("GATEHOUSE_KILLS_SECONDS").map_or(DEFAULT_SECONDS, |text| {
         text.parse().expect("GATEHOUSE_KILLS_SECONDS is a number")
     });
-    let mut cluster = Cluster::start(3, &["--bcrypt-cost=4", "--snapshot-count=500"]);
+    let mut cluster = GatehouseCluster::start(3, &["--bcrypt-cost=4", "--snapshot-count=500"]);
     set_up_auth(&cluster.addresses());
     block_on(async {
-        let member = |at: usize| Client::anonymous(&cluster.members[at].address());
+        let member = |at: usize| GrpcTestClient::anonymous(&cluster.members[at].address());
         let anonymous = [0, 1, 2].map(member);
         let token = retry("a login", async || {
             anonymous[0].login("root", "rootpw").await

@@ -1,7 +1,7 @@
 //! Tests that a compaction of many key versions runs concurrently with other requests and survives a crash.
 
-use crate::client::{Client, block_on};
-use crate::harness::{Cluster, eventually};
+use crate::client::{GrpcTestClient, block_on};
+use crate::harness::{GatehouseCluster, eventually};
 use gatehouse::pb::etcdserverpb as pb;
 
 const KEYS: i64 = 100;
@@ -12,7 +12,7 @@ const ROUNDS: i64 = 500;
 const COMPACTED_BYTES_MAX: i64 = 50_000;
 
 /// Overwrites all keys `ROUNDS` times, or until the quota is reached, and returns the last revision.
-async fn overwrite(client: &Client) -> i64 {
+async fn overwrite(client: &GrpcTestClient) -> i64 {
     let put = |key| pb::RequestOp {
         request: Some(pb::request_op::Request::RequestPut(pb::PutRequest {
             key: format!("key-{key}").into(),
@@ -34,15 +34,15 @@ async fn overwrite(client: &Client) -> i64 {
     revision
 }
 
-async fn bytes_in_use(client: &Client) -> i64 {
+async fn bytes_in_use(client: &GrpcTestClient) -> i64 {
     let status = client.status(pb::StatusRequest {}).await.unwrap();
     status.db_size_in_use
 }
 
 #[test]
-fn physical_compaction_allows_puts_and_returns_after_space_is_freed() {
-    let cluster = Cluster::start_in_memory(&[]);
-    let client = Client::anonymous(&cluster.members[0].address());
+fn physical_compaction_does_not_block_puts_and_returns_once_space_is_freed() {
+    let cluster = GatehouseCluster::start_in_memory(&[]);
+    let client = GrpcTestClient::anonymous(&cluster.members[0].address());
     block_on(async {
         let (revision, physical) = (overwrite(&client).await, true);
         assert!(bytes_in_use(&client).await > 10 * COMPACTED_BYTES_MAX);
@@ -64,10 +64,10 @@ fn physical_compaction_allows_puts_and_returns_after_space_is_freed() {
 }
 
 #[test]
-fn compaction_at_quota_returns_after_space_is_freed() {
+fn compaction_of_store_at_its_quota_returns_only_after_space_is_freed() {
     let quota = 10 * COMPACTED_BYTES_MAX;
-    let cluster = Cluster::start_in_memory(&[&format!("--quota-backend-bytes={quota}")]);
-    let client = Client::anonymous(&cluster.members[0].address());
+    let cluster = GatehouseCluster::start_in_memory(&[&format!("--quota-backend-bytes={quota}")]);
+    let client = GrpcTestClient::anonymous(&cluster.members[0].address());
     block_on(async {
         let (revision, physical) = (overwrite(&client).await, false);
         assert!(bytes_in_use(&client).await >= quota);
@@ -78,15 +78,15 @@ fn compaction_at_quota_returns_after_space_is_freed() {
 }
 
 #[test]
-fn compaction_interrupted_by_kill_completes_with_same_hash() {
-    let mut cluster = Cluster::start_in_memory(&[]);
+fn compaction_interrupted_by_kill_completes_after_restart_with_same_kv_hash() {
+    let mut cluster = GatehouseCluster::start_in_memory(&[]);
     let address = cluster.members[0].address();
-    let hash = async |client: &Client| {
+    let hash = async |client: &GrpcTestClient| {
         let hashed = client.hash_kv(pb::HashKvRequest::default()).await.unwrap();
         (hashed.hash, hashed.compact_revision)
     };
     let before = block_on(async {
-        let client = Client::anonymous(&address);
+        let client = GrpcTestClient::anonymous(&address);
         let (revision, physical) = (overwrite(&client).await, false);
         let compaction = pb::CompactionRequest { revision, physical };
         client.compact(compaction).await.unwrap();
@@ -96,8 +96,8 @@ fn compaction_interrupted_by_kill_completes_with_same_hash() {
     cluster.members[0].start();
     cluster.members[0].wait_until_ready(2);
     eventually("the end of the compaction", || {
-        let client = Client::anonymous(&address);
+        let client = GrpcTestClient::anonymous(&address);
         (block_on(bytes_in_use(&client)) < COMPACTED_BYTES_MAX).then_some(())
     });
-    assert_eq!(block_on(hash(&Client::anonymous(&address))), before);
+    assert_eq!(block_on(hash(&GrpcTestClient::anonymous(&address))), before);
 }

@@ -1,7 +1,7 @@
 //! Tests of leases and watches through Debian's `etcdctl`, on clusters of one and three members.
 
 use crate::etcdctl::{Etcdctl, set_up_auth};
-use crate::harness::{Cluster, eventually};
+use crate::harness::{GatehouseCluster, eventually};
 use std::time::Duration;
 
 /// Exit code of `etcdctl lease timetolive` and `etcdctl lease list` for any error.
@@ -23,7 +23,7 @@ fn grant(ctl: &Etcdctl, ttl: u32) -> String {
 }
 
 fn check_lease_lifecycle(members: usize) {
-    let cluster = Cluster::start(members, &["--bcrypt-cost=4"]);
+    let cluster = GatehouseCluster::start(members, &["--bcrypt-cost=4"]);
     let (root, alice) = set_up_auth(&cluster.addresses());
     let lease = grant(&root, 60);
     root.run("lease list")
@@ -77,7 +77,7 @@ fn lease_is_granted_renewed_revoked_and_expires_on_three_members() {
 }
 
 fn check_watch_lifecycle(members: usize) {
-    let cluster = Cluster::start(members, &["--bcrypt-cost=4"]);
+    let cluster = GatehouseCluster::start(members, &["--bcrypt-cost=4"]);
     let (root, alice) = set_up_auth(&cluster.addresses());
     root.run("put foo 1").assert_stdout("OK\n");
     let mut watch = alice.run_in_background("watch --prev-kv --rev=2 foo fop");
@@ -111,7 +111,7 @@ fn watch_delivers_events_until_permission_is_revoked_on_three_members() {
 
 #[test]
 fn watch_survives_auth_disable_and_member_restart() {
-    let mut cluster = Cluster::start(1, &["--bcrypt-cost=4"]);
+    let mut cluster = GatehouseCluster::start(1, &["--bcrypt-cost=4"]);
     let (root, alice) = set_up_auth(&cluster.addresses());
     root.run("put foo 1").assert_stdout("OK\n");
     let mut watch = alice.run_in_background("watch --rev=2 foo");
@@ -130,9 +130,9 @@ fn watch_survives_auth_disable_and_member_restart() {
 
 #[test]
 fn etcdctl_make_mirror_copies_only_keys_the_user_may_read() {
-    let cluster = Cluster::start(1, &["--bcrypt-cost=4"]);
+    let cluster = GatehouseCluster::start(1, &["--bcrypt-cost=4"]);
     let (root, alice) = set_up_auth(&cluster.addresses());
-    let copy = Cluster::start(1, &[]);
+    let copy = GatehouseCluster::start(1, &[]);
     let target = Etcdctl::anonymous(&copy.addresses());
     root.run("put other secret").assert_stdout("OK\n");
     root.run("put foo 1").assert_stdout("OK\n");
@@ -149,7 +149,7 @@ fn etcdctl_make_mirror_copies_only_keys_the_user_may_read() {
 
 #[test]
 fn watch_from_compacted_revision_is_cancelled() {
-    let cluster = Cluster::start(1, &[]);
+    let cluster = GatehouseCluster::start(1, &[]);
     let anonymous = Etcdctl::anonymous(&cluster.addresses());
     for value in 1..5 {
         anonymous

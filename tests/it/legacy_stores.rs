@@ -1,7 +1,7 @@
 //! Tests that stores written by earlier versions open with all their data.
 
 use crate::etcdctl::Etcdctl;
-use crate::harness::Cluster;
+use crate::harness::GatehouseCluster;
 use std::process::Command;
 
 /// Each archive holds the data directory of an earlier build after a kill. It has 27 revisions compacted at revision
@@ -19,7 +19,7 @@ fn store_from_earlier_version_opens_with_all_data() {
 }
 
 fn assert_opens_with_all_data(archive: &str) {
-    let mut cluster = Cluster::prepare(1, &[]);
+    let mut cluster = GatehouseCluster::prepare(1, &[]);
     let addresses = cluster.addresses();
     let member = &mut cluster.members[0];
     std::fs::create_dir_all(&member.data_dir).unwrap();

@@ -1,10 +1,10 @@
 //! Tests of the Lock and Election services: interoperation with Debian's `etcdctl`, and comparison with Debian's
 //! `etcd`.
 
-use crate::client::{Client, block_on};
+use crate::client::{GrpcTestClient, block_on};
 use crate::etcd::{EtcdCluster, EtcdVersion};
 use crate::etcdctl::Etcdctl;
-use crate::harness::Cluster;
+use crate::harness::GatehouseCluster;
 use gatehouse::pb::authpb::{Permission, permission::Type};
 use gatehouse::pb::etcdserverpb as pb;
 use gatehouse::pb::v3electionpb::{
@@ -17,7 +17,7 @@ use tonic::Status;
 
 /// Enables auth and returns clients for `alice`, who may read and write every key under `a/`, and `bob`, who has no
 /// permissions.
-async fn set_up_users(anonymous: &Client) -> (Client, Client) {
+async fn set_up_users(anonymous: &GrpcTestClient) -> (GrpcTestClient, GrpcTestClient) {
     let (role, user) = ("root".to_owned(), "root".to_owned());
     for name in ["root", "alice", "bob"] {
         let user = pb::AuthUserAddRequest {
@@ -80,7 +80,7 @@ fn describe<T>(response: Result<T, Status>, show: impl FnOnce(T) -> String) -> S
 /// Sends a fixed series of calls to the Lock service and then to the Election service, and returns the formatted
 /// results.
 async fn lock_and_election_results(address: &str) -> Vec<String> {
-    let anonymous = Client::anonymous(address);
+    let anonymous = GrpcTestClient::anonymous(address);
     let (alice, bob) = set_up_users(&anonymous).await;
     let (id, ttl) = (0xab_cdef, 600);
     alice
@@ -118,7 +118,7 @@ async fn lock_and_election_results(address: &str) -> Vec<String> {
     results
 }
 
-async fn election_results(alice: &Client, bob: &Client, lease: i64) -> Vec<String> {
+async fn election_results(alice: &GrpcTestClient, bob: &GrpcTestClient, lease: i64) -> Vec<String> {
     let name = || "a/e".into();
     let mut results = Vec::new();
     let leader = async || {
@@ -185,7 +185,7 @@ async fn election_results(alice: &Client, bob: &Client, lease: i64) -> Vec<Strin
 
 #[test]
 fn lock_and_election_responses_match_etcd() {
-    let cluster = Cluster::start(1, &["--bcrypt-cost=4"]);
+    let cluster = GatehouseCluster::start(1, &["--bcrypt-cost=4"]);
     let ours = block_on(lock_and_election_results(&cluster.members[0].address()));
     // Check the basic results directly, so that the test is useful without etcd too.
     assert_eq!(ours[0], "a/x/abcdef");
@@ -199,10 +199,10 @@ fn lock_and_election_responses_match_etcd() {
 
 #[test]
 fn etcdctl_lock_and_lock_service_exclude_each_other() {
-    let cluster = Cluster::start(3, &["--bcrypt-cost=4"]);
+    let cluster = GatehouseCluster::start(3, &["--bcrypt-cost=4"]);
     let address = |at: usize| cluster.members[at].address();
     block_on(async {
-        let (alice, _) = set_up_users(&Client::anonymous(&address(0))).await;
+        let (alice, _) = set_up_users(&GrpcTestClient::anonymous(&address(0))).await;
         let held = alice.lock(lock_request("a/x", 0)).await.unwrap().key;
         let etcdctl = Etcdctl::user(&address(1), "alice:alicepw");
         let mut other = etcdctl.run_in_background("lock --ttl=5 a/x");
@@ -216,7 +216,7 @@ fn etcdctl_lock_and_lock_service_exclude_each_other() {
         let theirs = other.next_line();
         assert_eq!(keys(&alice, "a/x/").await, std::slice::from_ref(&theirs));
         // When `etcdctl` is killed, its lease expires and the next waiter gets the lock.
-        let third = Client::anonymous(&address(2));
+        let third = GrpcTestClient::anonymous(&address(2));
         let third = third.logged_in("alice", "alicepw").await;
         let waiting = third.lock(lock_request("a/x", 0));
         let timed_out = timeout(
@@ -235,10 +235,10 @@ fn etcdctl_lock_and_lock_service_exclude_each_other() {
 
 #[test]
 fn etcdctl_elect_and_election_service_share_one_election() {
-    let cluster = Cluster::start(1, &["--bcrypt-cost=4"]);
+    let cluster = GatehouseCluster::start(1, &["--bcrypt-cost=4"]);
     let address = cluster.members[0].address();
     block_on(async {
-        let (alice, _) = set_up_users(&Client::anonymous(&address)).await;
+        let (alice, _) = set_up_users(&GrpcTestClient::anonymous(&address)).await;
         let etcdctl = Etcdctl::user(&address, "alice:alicepw");
         let campaign = CampaignRequest {
             name: "a/e".into(),
@@ -273,7 +273,7 @@ fn etcdctl_elect_and_election_service_share_one_election() {
 }
 
 /// Returns all keys that begin with `prefix`, which must end with a slash.
-async fn keys(client: &Client, prefix: &str) -> Vec<String> {
+async fn keys(client: &GrpcTestClient, prefix: &str) -> Vec<String> {
     let request = pb::RangeRequest {
         key: prefix.to_owned().into(),
         range_end: format!("{}0", prefix.trim_end_matches('/')).into(),

@@ -1,16 +1,16 @@
 //! Tests of the Maintenance service: leader transfer, downgrade, defragmentation and alarms.
 
-use crate::client::{Client, block_on, grpc_error};
+use crate::client::{GrpcTestClient, block_on, grpc_error};
 use crate::cluster::find_leader;
 use crate::etcd::{EtcdCluster, EtcdVersion};
 use crate::etcdctl::{Etcdctl, set_up_auth};
-use crate::harness::Cluster;
+use crate::harness::GatehouseCluster;
 use gatehouse::pb::etcdserverpb as pb;
 use pb::downgrade_request::DowngradeAction;
 use std::time::Duration;
 
 /// Returns the id of the member that `client` is connected to.
-async fn connected_member_id(client: &Client) -> u64 {
+async fn connected_member_id(client: &GrpcTestClient) -> u64 {
     let status = client.status(pb::StatusRequest {}).await.unwrap();
     status
         .header
@@ -20,12 +20,12 @@ async fn connected_member_id(client: &Client) -> u64 {
 
 #[test]
 fn administrator_transfers_leadership_to_chosen_member() {
-    let cluster = Cluster::start(3, &["--bcrypt-cost=4"]);
+    let cluster = GatehouseCluster::start(3, &["--bcrypt-cost=4"]);
     let (root, alice) = set_up_auth(&cluster.addresses());
     block_on(async {
         let mut clients = Vec::new();
         for member in &cluster.members {
-            let anonymous = Client::anonymous(&member.address());
+            let anonymous = GrpcTestClient::anonymous(&member.address());
             clients.push(anonymous.logged_in("root", "rootpw").await);
         }
         let from = find_leader(&clients).await;
@@ -73,8 +73,8 @@ fn administrator_transfers_leadership_to_chosen_member() {
 
 #[test]
 fn downgrade_is_rejected_for_every_target_version() {
-    let cluster = Cluster::start(1, &[]);
-    let client = Client::anonymous(&cluster.members[0].address());
+    let cluster = GatehouseCluster::start(1, &[]);
+    let client = GrpcTestClient::anonymous(&cluster.members[0].address());
     let (validate, enable, cancel) = (
         DowngradeAction::Validate as i32,
         DowngradeAction::Enable as i32,
@@ -101,10 +101,10 @@ fn downgrade_is_rejected_for_every_target_version() {
 fn one_defragmentation_reclaims_space_of_large_values() {
     // The live values fill the space of the compacted ones exactly, leave part of it free, or do not all fit.
     for bytes in [100_000, 70_000, 130_000] {
-        let cluster = Cluster::start(1, &["--snapshot-count=4"]);
+        let cluster = GatehouseCluster::start(1, &["--snapshot-count=4"]);
         let member = &cluster.members[0];
         block_on(async {
-            let client = Client::anonymous(&member.address());
+            let client = GrpcTestClient::anonymous(&member.address());
             for value in ["x".repeat(100_000), "y".repeat(bytes)] {
                 for key in 0..100 {
                     client.set(&key.to_string(), &value).await.unwrap();
@@ -128,12 +128,12 @@ fn one_defragmentation_reclaims_space_of_large_values() {
 
 #[test]
 fn member_killed_during_defragmentation_loses_no_data() {
-    let mut cluster = Cluster::start(1, &["--bcrypt-cost=4"]);
+    let mut cluster = GatehouseCluster::start(1, &["--bcrypt-cost=4"]);
     let (root, _) = set_up_auth(&cluster.addresses());
     let store = cluster.members[0].data_dir.join("member.redb");
     let size = || std::fs::metadata(&store).unwrap().len();
     block_on(async {
-        let client = Client::anonymous(&cluster.members[0].address());
+        let client = GrpcTestClient::anonymous(&cluster.members[0].address());
         let root = client.logged_in("root", "rootpw").await;
         let value = "x".repeat(1_000_000);
         for _ in 0..60 {
@@ -185,7 +185,7 @@ fn member_killed_during_defragmentation_loses_no_data() {
 /// one member, so MoveLeader transfers leadership to the current leader.
 async fn alarms_and_headers(address: &str) -> (Vec<Vec<u64>>, [bool; 2]) {
     use pb::alarm_request::AlarmAction::{Activate, Deactivate, Get};
-    let client = Client::anonymous(address);
+    let client = GrpcTestClient::anonymous(address);
     let mut listed = Vec::new();
     for (action, member_id) in [
         (Activate, 0),
@@ -231,8 +231,8 @@ async fn alarms_and_headers(address: &str) -> (Vec<Vec<u64>>, [bool; 2]) {
 }
 
 #[test]
-fn alarms_accept_any_member_id_and_response_headers_match_etcd() {
-    let cluster = Cluster::start(1, &[]);
+fn alarm_rpc_accepts_any_member_id_and_maintenance_headers_match_etcd() {
+    let cluster = GatehouseCluster::start(1, &[]);
     let ours = block_on(alarms_and_headers(&cluster.members[0].address()));
     let listed = [
         &[0][..],

@@ -1,9 +1,9 @@
 //! Tests of listing, adding, promoting and removing members with `etcdctl member`.
 
-use crate::client::{Client, block_on};
+use crate::client::{GrpcTestClient, block_on};
 use crate::cluster::assert_members_agree;
 use crate::etcdctl::{Etcdctl, set_up_auth};
-use crate::harness::{Cluster, Member, eventually};
+use crate::harness::{GatehouseCluster, GatehouseMember, eventually};
 
 /// Returns the rows of `member list` without the ids, sorted.
 fn member_rows(etcdctl: &Etcdctl) -> Vec<String> {
@@ -15,14 +15,14 @@ fn member_rows(etcdctl: &Etcdctl) -> Vec<String> {
 }
 
 /// Returns the expected `member list` row, without the id, for a started voting member.
-fn started_row(member: &Member) -> String {
+fn started_row(member: &GatehouseMember) -> String {
     let (name, peer, client) = (member.name(), member.peer_url(), member.address());
     format!("started, {name}, {peer}, http://{client}, false")
 }
 
 #[track_caller]
 fn check_member_list(size: usize) {
-    let cluster = Cluster::start(size, &["--bcrypt-cost=4"]);
+    let cluster = GatehouseCluster::start(size, &["--bcrypt-cost=4"]);
     let expected: Vec<String> = cluster.members.iter().map(started_row).collect();
     for member in &cluster.members {
         let etcdctl = Etcdctl::anonymous(&member.address());
@@ -38,19 +38,19 @@ fn check_member_list(size: usize) {
 }
 
 #[test]
-fn member_list_shows_single_member_and_requires_a_user() {
+fn member_list_shows_single_member_and_rejects_anonymous_callers() {
     check_member_list(1);
 }
 
 #[test]
-fn member_list_shows_three_members_and_requires_a_user() {
+fn member_list_shows_three_members_and_rejects_anonymous_callers() {
     check_member_list(3);
 }
 
 /// Prepares `size` members and starts only the first, as a single-member cluster. Also returns its `--initial-cluster`
 /// value.
-fn start_first_member(size: usize) -> (Cluster, String) {
-    let mut cluster = Cluster::prepare(size, &["--bcrypt-cost=4"]);
+fn start_first_member(size: usize) -> (GatehouseCluster, String) {
+    let mut cluster = GatehouseCluster::prepare(size, &["--bcrypt-cost=4"]);
     let first = &mut cluster.members[0];
     let list = cluster_entry(first);
     first.set_initial_cluster("new", &list);
@@ -60,13 +60,13 @@ fn start_first_member(size: usize) -> (Cluster, String) {
 }
 
 /// Returns the member's entry in `--initial-cluster`: `name=peer-url`.
-fn cluster_entry(member: &Member) -> String {
+fn cluster_entry(member: &GatehouseMember) -> String {
     format!("{}={}", member.name(), member.peer_url())
 }
 
 /// Adds `member` to the cluster with `etcdctl member add` and `extra_flags`, starts it, and waits until it is ready.
 /// Also appends the member to `list`, the value of `--initial-cluster`.
-fn join(etcdctl: &Etcdctl, member: &mut Member, extra_flags: &str, list: &mut String) {
+fn join(etcdctl: &Etcdctl, member: &mut GatehouseMember, extra_flags: &str, list: &mut String) {
     let line = format!(
         "member add {} --peer-urls={} {extra_flags}",
         member.name(),
@@ -90,7 +90,7 @@ fn run_until_success(etcdctl: &Etcdctl, line: &str) -> String {
 }
 
 /// Returns the id that `member list` shows for `member`.
-fn id_of(etcdctl: &Etcdctl, member: &Member) -> String {
+fn id_of(etcdctl: &Etcdctl, member: &GatehouseMember) -> String {
     let url = member.peer_url();
     let list = etcdctl.run("member list").stdout;
     let row = list.lines().find(|row| row.contains(&url));
@@ -99,7 +99,7 @@ fn id_of(etcdctl: &Etcdctl, member: &Member) -> String {
 }
 
 #[test]
-fn cluster_grows_by_learners_and_voters_and_shrinks_to_one_member() {
+fn cluster_adds_learners_and_voters_and_then_shrinks_to_one_member() {
     let (mut cluster, mut list) = start_first_member(3);
     let first = Etcdctl::anonymous(&cluster.members[0].address());
     first.run("put before 1").assert_stdout("OK\n");
@@ -155,8 +155,8 @@ fn cluster_grows_by_learners_and_voters_and_shrinks_to_one_member() {
 }
 
 #[test]
-fn dead_member_is_replaced_and_exits_when_restarted() {
-    let mut cluster = Cluster::prepare(4, &["--bcrypt-cost=4"]);
+fn dead_member_can_be_replaced_and_exits_if_it_is_restarted_afterwards() {
+    let mut cluster = GatehouseCluster::prepare(4, &["--bcrypt-cost=4"]);
     let entries: Vec<String> = cluster.members.iter().map(cluster_entry).collect();
     let mut list = entries[..3].join(",");
     for member in &mut cluster.members[..3] {
@@ -168,7 +168,8 @@ fn dead_member_is_replaced_and_exits_when_restarted() {
     }
     let address = cluster.members[0].address();
     let (root, alice) = set_up_auth(&address);
-    let unreachable_count = |member: &Member| member.log().matches("cannot be reached").count();
+    let unreachable_count =
+        |member: &GatehouseMember| member.log().matches("cannot be reached").count();
     let before: Vec<usize> = cluster.members[..2].iter().map(unreachable_count).collect();
     cluster.members[2].kill();
     let dead = id_of(&root, &cluster.members[2]);
@@ -253,7 +254,7 @@ fn member_that_joins_after_compaction_has_same_state() {
 /// old identity, it could help elect a leader that lacks acknowledged writes.
 #[test]
 fn member_that_lost_its_data_cannot_rejoin_under_its_old_identity() {
-    let mut cluster = Cluster::start(3, &["--bcrypt-cost=4"]);
+    let mut cluster = GatehouseCluster::start(3, &["--bcrypt-cost=4"]);
     let first = Etcdctl::anonymous(&cluster.members[0].address());
     let expected: Vec<String> = cluster.members.iter().map(started_row).collect();
     eventually("all members in the list", || {
@@ -280,7 +281,7 @@ fn member_that_lost_its_data_cannot_rejoin_under_its_old_identity() {
 }
 
 #[test]
-fn joining_with_cluster_state_new_logs_cluster_id_mismatch_once() {
+fn joining_with_initial_cluster_state_new_logs_cluster_id_mismatch_once() {
     let (mut cluster, mut list) = start_first_member(2);
     let first = Etcdctl::anonymous(&cluster.members[0].address());
     let joiner = &mut cluster.members[1];
@@ -304,8 +305,8 @@ fn joining_with_cluster_state_new_logs_cluster_id_mismatch_once() {
 }
 
 #[test]
-fn large_request_accepted_by_one_member_replicates_to_all() {
-    let mut cluster = Cluster::prepare(3, &["--bcrypt-cost=4"]);
+fn large_write_replicates_to_members_with_a_lower_request_size_limit() {
+    let mut cluster = GatehouseCluster::prepare(3, &["--bcrypt-cost=4"]);
     let large = "x".repeat(7 << 20);
     let higher_limit = format!("--max-request-bytes={}", 8 << 20);
     cluster.members[0].flags.push(higher_limit);
@@ -316,10 +317,10 @@ fn large_request_accepted_by_one_member_replicates_to_all() {
         member.wait_until_ready(1);
     }
     // The write must succeed with either member as the leader. The last member receives the entry when it starts.
-    let clients: Vec<Client> = cluster
+    let clients: Vec<GrpcTestClient> = cluster
         .members
         .iter()
-        .map(|member| Client::anonymous(&member.address()))
+        .map(|member| GrpcTestClient::anonymous(&member.address()))
         .collect();
     block_on(async {
         clients[0].set("foo", &large).await.unwrap();

@@ -2,10 +2,10 @@
 //! the mirror process.
 
 use crate::backup::restore_command;
-use crate::client::{Client, block_on};
+use crate::client::{GrpcTestClient, block_on};
 use crate::etcd::{EtcdCluster, EtcdVersion};
 use crate::etcdctl::{Etcdctl, set_up_auth};
-use crate::harness::{Cluster, eventually, gatehouse, run_to_exit};
+use crate::harness::{GatehouseCluster, eventually, gatehouse, run_to_exit};
 use gatehouse::pb::{etcdserverpb as pb, mvccpb};
 use std::fs::{self, File};
 use std::path::PathBuf;
@@ -93,7 +93,7 @@ impl Drop for MirrorProcess {
 }
 
 /// Returns the key, value, version and lease of every key, except for the keys in which the mirror stores its progress.
-async fn all_keys(root: &Client) -> Option<Vec<(String, String, i64, i64)>> {
+async fn all_keys(root: &GrpcTestClient) -> Option<Vec<(String, String, i64, i64)>> {
     let all = pb::RangeRequest {
         key: vec![0].into(),
         range_end: vec![0].into(),
@@ -106,8 +106,8 @@ async fn all_keys(root: &Client) -> Option<Vec<(String, String, i64, i64)>> {
     Some(rows.collect())
 }
 
-async fn as_root(address: &str) -> Client {
-    let client = Client::anonymous(address);
+async fn as_root(address: &str) -> GrpcTestClient {
+    let client = GrpcTestClient::anonymous(address);
     client.logged_in("root", "rootpw").await
 }
 
@@ -184,7 +184,10 @@ async fn write_until_stopped(address: String, stop: Arc<AtomicBool>) -> u32 {
 #[test]
 fn each_change_is_mirrored_exactly_once_despite_kills() {
     let flags = ["--bcrypt-cost=4"];
-    let mut clusters = [Cluster::start(1, &flags), Cluster::start(1, &flags)];
+    let mut clusters = [
+        GatehouseCluster::start(1, &flags),
+        GatehouseCluster::start(1, &flags),
+    ];
     let [from, to] = [0, 1].map(|at: usize| clusters[at].addresses());
     set_up_auth(&from);
     set_up_auth(&to);
@@ -224,7 +227,7 @@ fn each_change_is_mirrored_exactly_once_despite_kills() {
 }
 
 /// Puts `value` at the key `/app/NNN` for each number in `numbers`.
-async fn fill(root: &Client, numbers: std::ops::Range<u32>, value: &str) {
+async fn fill(root: &GrpcTestClient, numbers: std::ops::Range<u32>, value: &str) {
     for number in numbers {
         let key = format!("/app/{number:03}");
         root.set(&key, value).await.unwrap();
@@ -234,13 +237,13 @@ async fn fill(root: &Client, numbers: std::ops::Range<u32>, value: &str) {
 /// Mirrors from Debian's etcd to Gatehouse and back. In each direction, the source compacts changes that the stopped
 /// mirror has not seen.
 #[test]
-fn mirror_resyncs_all_keys_after_source_compacts_past_its_position() {
+fn mirror_resyncs_all_keys_after_source_compacts_unmirrored_revisions() {
     if EtcdVersion::installed().is_none() {
         return;
     }
     let (etcd, new) = (
         EtcdCluster::start(),
-        Cluster::start(1, &["--bcrypt-cost=4"]),
+        GatehouseCluster::start(1, &["--bcrypt-cost=4"]),
     );
     let (etcd, new) = (etcd.address(), new.addresses());
     set_up_auth(&etcd);
@@ -292,8 +295,8 @@ fn mirror_resyncs_all_keys_after_source_compacts_past_its_position() {
 /// mirror restores the key.
 #[test]
 fn mirror_keeps_target_lease_alive_while_its_keys_exist() {
-    let clusters = [(); 2].map(|()| Cluster::start(1, &["--bcrypt-cost=4"]));
-    let [from, to] = clusters.each_ref().map(Cluster::addresses);
+    let clusters = [(); 2].map(|()| GatehouseCluster::start(1, &["--bcrypt-cost=4"]));
+    let [from, to] = clusters.each_ref().map(GatehouseCluster::addresses);
     set_up_auth(&from);
     set_up_auth(&to);
     let (source, target) = (block_on(as_root(&from)), block_on(as_root(&to)));
@@ -346,8 +349,8 @@ fn mirror_keeps_target_lease_alive_while_its_keys_exist() {
 
 #[test]
 fn mirror_exits_on_permanent_errors() {
-    let clusters = [(); 2].map(|()| Cluster::start(1, &["--bcrypt-cost=4"]));
-    let [from, to] = clusters.each_ref().map(Cluster::addresses);
+    let clusters = [(); 2].map(|()| GatehouseCluster::start(1, &["--bcrypt-cost=4"]));
+    let [from, to] = clusters.each_ref().map(GatehouseCluster::addresses);
     set_up_auth(&from);
     let (root, _) = set_up_auth(&to);
     let copy = |to: &str, flags: &[&str]| MirrorProcess::start(&from, to, flags);
@@ -379,11 +382,11 @@ fn mirror_exits_on_permanent_errors() {
 /// Keys are mirrored from cluster A to B, and later from B back to A. Resuming the mirror from A to B must not replace
 /// B's newer writes with older data, unless `--overwrite` is given.
 #[test]
-fn mirror_refuses_to_resume_after_reverse_mirror_without_overwrite() {
-    let clusters = [(); 2].map(|()| Cluster::start(1, &[]));
-    let [one, other] = clusters.each_ref().map(Cluster::addresses);
+fn mirror_needs_overwrite_flag_to_resume_after_mirroring_the_other_way() {
+    let clusters = [(); 2].map(|()| GatehouseCluster::start(1, &[]));
+    let [one, other] = clusters.each_ref().map(GatehouseCluster::addresses);
     let set = |address: &str, value: &str| {
-        block_on(async { Client::anonymous(address).set("price", value).await }).unwrap();
+        block_on(async { GrpcTestClient::anonymous(address).set("price", value).await }).unwrap();
     };
     let copy = |from: &str, to: &str, flags: &[&str]| {
         let mirror = MirrorProcess::start(from, to, flags);
@@ -398,10 +401,10 @@ fn mirror_refuses_to_resume_after_reverse_mirror_without_overwrite() {
     set(&other, "3");
     MirrorProcess::start(&one, &other, &[])
         .assert_fails_with("its keys have since been mirrored back to --from");
-    let price = block_on(async { Client::anonymous(&other).get("price").await }).unwrap();
+    let price = block_on(async { GrpcTestClient::anonymous(&other).get("price").await }).unwrap();
     assert_eq!(price.as_deref(), Some("3"));
     copy(&one, &other, &["--overwrite"]);
-    let price = block_on(async { Client::anonymous(&other).get("price").await }).unwrap();
+    let price = block_on(async { GrpcTestClient::anonymous(&other).get("price").await }).unwrap();
     assert_eq!(price.as_deref(), Some("2"));
     copy(&one, &other, &[]);
 }
@@ -409,12 +412,12 @@ fn mirror_refuses_to_resume_after_reverse_mirror_without_overwrite() {
 /// A source cluster that is restored from a backup continues from the backup's revision. New writes can then bring it
 /// back to the revision that the mirror last copied, but with a different history.
 #[test]
-fn mirror_detects_restored_source_whose_revision_has_caught_up() {
-    let mut from = Cluster::start(1, &[]);
-    let to = Cluster::start(1, &[]);
-    let [source, target] = [&from, &to].map(Cluster::addresses);
+fn mirror_detects_source_restored_from_backup_even_after_new_writes() {
+    let mut from = GatehouseCluster::start(1, &[]);
+    let to = GatehouseCluster::start(1, &[]);
+    let [source, target] = [&from, &to].map(GatehouseCluster::addresses);
     let set = |key: &str| {
-        block_on(async { Client::anonymous(&source).set(key, "1").await }).unwrap();
+        block_on(async { GrpcTestClient::anonymous(&source).set(key, "1").await }).unwrap();
     };
     let backup = from.directory().join("backup.db");
     set("kept");
@@ -424,7 +427,7 @@ fn mirror_detects_restored_source_whose_revision_has_caught_up() {
     mirror.wait_until_following();
     set("lost");
     eventually("the change to be mirrored", || {
-        block_on(async { Client::anonymous(&target).get("lost").await }).unwrap()
+        block_on(async { GrpcTestClient::anonymous(&target).get("lost").await }).unwrap()
     });
     mirror.stop();
     let again = MirrorProcess::start(&source, &target, &[]);

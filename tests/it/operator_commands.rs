@@ -6,7 +6,7 @@
 
 use crate::certificates::{TLS_DIR, etcdctl_with_cert, tls_flags};
 use crate::etcdctl::{Etcdctl, set_up_auth_with};
-use crate::harness::{Cluster, eventually};
+use crate::harness::{GatehouseCluster, eventually};
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -46,19 +46,19 @@ fn operator_commands_work_on_three_members_with_tls() {
 
 fn run_with_jwt(size: usize) {
     let tokens = format!("--auth-token=jwt,sign-method=ES512,priv-key={KEYS}/p521.sec1");
-    let cluster = Cluster::start(size, &[&tokens, "--bcrypt-cost=4"]);
+    let cluster = GatehouseCluster::start(size, &[&tokens, "--bcrypt-cost=4"]);
     run_all_commands(&cluster, &Etcdctl::anonymous(&cluster.client_urls()));
 }
 
 fn run_with_tls(size: usize) {
     let flags = tls_flags(Path::new(&format!("{TLS_DIR}/member.crt")));
-    let cluster = Cluster::start_tls(size, &flags);
+    let cluster = GatehouseCluster::start_tls(size, &flags);
     run_all_commands(&cluster, &etcdctl_with_cert(&cluster, "nameless"));
 }
 
 /// Runs every group of operator commands. `anonymous` is an `etcdctl` runner that can connect to the cluster but does
 /// not log in.
-fn run_all_commands(cluster: &Cluster, anonymous: &Etcdctl) {
+fn run_all_commands(cluster: &GatehouseCluster, anonymous: &Etcdctl) {
     let (root, alice) = set_up_auth_with(anonymous);
     check_logins(anonymous, &root, &alice);
     check_member_commands(cluster, &root, &alice);
@@ -93,7 +93,7 @@ fn check_logins(anonymous: &Etcdctl, root: &Etcdctl, alice: &Etcdctl) {
         .assert_stdout("Password updated\n");
 }
 
-fn check_member_commands(cluster: &Cluster, root: &Etcdctl, alice: &Etcdctl) {
+fn check_member_commands(cluster: &GatehouseCluster, root: &Etcdctl, alice: &Etcdctl) {
     let listed = alice.run("member list");
     assert_eq!(listed.stdout.lines().count(), cluster.members.len());
     let member = &cluster.members[0];
@@ -115,7 +115,7 @@ fn check_member_commands(cluster: &Cluster, root: &Etcdctl, alice: &Etcdctl) {
         .assert_error(FAILED, "etcdserver: Peer URLs already exists");
 }
 
-fn check_endpoint_commands(cluster: &Cluster, root: &Etcdctl, alice: &Etcdctl) {
+fn check_endpoint_commands(cluster: &GatehouseCluster, root: &Etcdctl, alice: &Etcdctl) {
     let size = cluster.members.len();
     let status = alice.run("endpoint status");
     let rows: Vec<Vec<&str>> = status
@@ -147,7 +147,7 @@ fn check_endpoint_commands(cluster: &Cluster, root: &Etcdctl, alice: &Etcdctl) {
     });
 }
 
-fn check_maintenance_commands(cluster: &Cluster, root: &Etcdctl, alice: &Etcdctl) {
+fn check_maintenance_commands(cluster: &GatehouseCluster, root: &Etcdctl, alice: &Etcdctl) {
     alice.run("alarm list").assert_stdout("");
     root.run("alarm disarm").assert_stdout("");
 
@@ -185,8 +185,8 @@ fn check_maintenance_commands(cluster: &Cluster, root: &Etcdctl, alice: &Etcdctl
 }
 
 #[test]
-fn write_without_quorum_fails_at_the_command_timeout() {
-    let mut cluster = Cluster::start(3, &[]);
+fn write_without_quorum_fails_after_etcdctl_command_timeout() {
+    let mut cluster = GatehouseCluster::start(3, &[]);
     let default_timeout = Etcdctl::anonymous(&cluster.members[0].client_url());
     default_timeout.run("put foo 1").assert_stdout("OK\n");
     cluster.members[1].kill();
@@ -209,12 +209,12 @@ fn write_without_quorum_fails_at_the_command_timeout() {
 #[test]
 fn client_with_wrong_certificate_or_ca_cannot_connect() {
     let flags = tls_flags(Path::new(&format!("{TLS_DIR}/member.crt")));
-    let cluster = Cluster::start_tls(1, &flags);
+    let cluster = GatehouseCluster::start_tls(1, &flags);
     etcdctl_with_cert(&cluster, "alice")
         .run("put foo 1")
         .assert_stdout("OK\n");
     // A second cluster generates self-signed certificates for this test to use.
-    let other = Cluster::start_tls(1, &["--auto-tls".into(), "--peer-auto-tls".into()]);
+    let other = GatehouseCluster::start_tls(1, &["--auto-tls".into(), "--peer-auto-tls".into()]);
     let self_signed = other.members[0].data_dir.join("fixtures/client");
     let self_signed = self_signed.display();
     let short_timeout = Etcdctl::anonymous(&cluster.client_urls())

@@ -1,14 +1,14 @@
 //! Tests of users, roles, logins and permission errors through `etcdctl`.
 
 use crate::etcdctl::{Etcdctl, set_up_auth};
-use crate::harness::Cluster;
+use crate::harness::GatehouseCluster;
 
 const DENIED: &str = "etcdserver: permission denied";
 const WRONG_PASSWORD: &str = "etcdserver: authentication failed, invalid user ID or password";
 
-fn cluster() -> Cluster {
+fn cluster() -> GatehouseCluster {
     // Use the lowest bcrypt cost, because these tests check responses, not timing.
-    Cluster::start(1, &["--bcrypt-cost=4"])
+    GatehouseCluster::start(1, &["--bcrypt-cost=4"])
 }
 
 #[test]

@@ -1,9 +1,9 @@
 //! Tests of the gRPC status codes and messages that only a raw client can see: for bad tokens, bad passwords and
 //! malformed requests.
 
-use crate::client::{Client, block_on, grpc_error};
+use crate::client::{GrpcTestClient, block_on, grpc_error};
 use crate::etcdctl::set_up_auth;
-use crate::harness::Cluster;
+use crate::harness::GatehouseCluster;
 use gatehouse::pb::authpb;
 use gatehouse::pb::etcdserverpb as pb;
 use std::time::{Duration, Instant};
@@ -27,10 +27,10 @@ fn assert_rejected<T>(response: Result<T, tonic::Status>, (code, text): (i32, &s
 }
 
 /// Starts one member with auth enabled, and returns it with an anonymous client.
-fn start_with_auth() -> (Cluster, Client) {
-    let cluster = Cluster::start(1, &["--bcrypt-cost=4"]);
+fn start_with_auth() -> (GatehouseCluster, GrpcTestClient) {
+    let cluster = GatehouseCluster::start(1, &["--bcrypt-cost=4"]);
     set_up_auth(&cluster.addresses());
-    let client = Client::anonymous(&cluster.members[0].address());
+    let client = GrpcTestClient::anonymous(&cluster.members[0].address());
     (cluster, client)
 }
 
@@ -101,8 +101,8 @@ fn invalid_token_is_rejected_immediately_when_auth_is_enabled() {
 
 #[test]
 fn token_is_ignored_when_auth_is_disabled() {
-    let cluster = Cluster::start(1, &["--bcrypt-cost=4"]);
-    let client = Client::anonymous(&cluster.members[0].address());
+    let cluster = GatehouseCluster::start(1, &["--bcrypt-cost=4"]);
+    let client = GrpcTestClient::anonymous(&cluster.members[0].address());
     block_on(async {
         for token in ["garbage", "aaaaaaaaaaaaaaaa.1", "aaaaaaaaaaaaaaaa.99999999"] {
             client
@@ -210,7 +210,7 @@ fn passwordless_user_cannot_log_in_and_long_passwords_are_rejected() {
 }
 
 #[test]
-fn status_requires_a_user_and_hash_kv_requires_an_administrator() {
+fn status_rpc_requires_login_and_hash_kv_requires_an_administrator() {
     let (_cluster, client) = start_with_auth();
     block_on(async {
         let root = client.logged_in("root", "rootpw").await;
@@ -255,8 +255,8 @@ fn status_requires_a_user_and_hash_kv_requires_an_administrator() {
 
 #[test]
 fn invalid_requests_are_rejected_with_etcd_errors() {
-    let cluster = Cluster::start(1, &["--max-txn-ops=2", "--max-request-bytes=2048"]);
-    let client = Client::anonymous(&cluster.members[0].address());
+    let cluster = GatehouseCluster::start(1, &["--max-txn-ops=2", "--max-request-bytes=2048"]);
+    let client = GrpcTestClient::anonymous(&cluster.members[0].address());
     block_on(async {
         assert_rejected(
             client.set("", "v").await,
@@ -332,8 +332,8 @@ fn invalid_requests_are_rejected_with_etcd_errors() {
 /// Clients that share a connection cancel calls routinely, and cancel many at once when their deadlines expire.
 #[test]
 fn cancelling_many_calls_does_not_fail_others_on_same_connection() {
-    let cluster = Cluster::start(1, &[]);
-    let client = Client::anonymous(&cluster.members[0].address());
+    let cluster = GatehouseCluster::start(1, &[]);
+    let client = GrpcTestClient::anonymous(&cluster.members[0].address());
     block_on(async {
         for round in 0..50 {
             let value = round.to_string();

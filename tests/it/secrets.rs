@@ -1,8 +1,8 @@
 //! Tests that no password or token is written to logs or to disk.
 
-use crate::client::{Client, block_on};
+use crate::client::{GrpcTestClient, block_on};
 use crate::etcdctl::set_up_auth;
-use crate::harness::Cluster;
+use crate::harness::GatehouseCluster;
 use gatehouse::pb::etcdserverpb as pb;
 use std::fs;
 use std::path::Path;
@@ -27,7 +27,7 @@ fn files_with(directory: &Path, needle: &str) -> Vec<String> {
 
 /// Sends passwords and tokens in every kind of request that carries them. Returns the secret part (the random prefix)
 /// of the two tokens that it obtained, root's and alice's.
-async fn use_every_secret(client: &Client) -> [String; 2] {
+async fn use_every_secret(client: &GrpcTestClient) -> [String; 2] {
     let prefix = |token: &str| token.split_once('.').unwrap().0.to_owned();
     let root_token = client.login("root", "rootpw").await.unwrap();
     let alice_token = client.login("alice", "alicepw").await.unwrap();
@@ -73,7 +73,7 @@ async fn use_every_secret(client: &Client) -> [String; 2] {
 
 #[test]
 fn passwords_and_tokens_are_not_written_to_logs_or_disk() {
-    let mut cluster = Cluster::start(3, &["--bcrypt-cost=4", "--log-level=trace"]);
+    let mut cluster = GatehouseCluster::start(3, &["--bcrypt-cost=4", "--log-level=trace"]);
     set_up_auth(&cluster.addresses());
     let mut secrets: Vec<String> = [
         "rootpw",
@@ -87,7 +87,7 @@ fn passwords_and_tokens_are_not_written_to_logs_or_disk() {
     .into();
     block_on(async {
         for member in &cluster.members {
-            let prefixes = use_every_secret(&Client::anonymous(&member.address())).await;
+            let prefixes = use_every_secret(&GrpcTestClient::anonymous(&member.address())).await;
             secrets.extend(prefixes);
         }
     });

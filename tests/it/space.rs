@@ -1,8 +1,8 @@
 //! Tests of members that exceed the quota or fill the disk, and recover once space is available.
 
-use crate::client::{Client, block_on, grpc_error};
+use crate::client::{GrpcTestClient, block_on, grpc_error};
 use crate::etcdctl::{Etcdctl, set_up_auth};
-use crate::harness::{Cluster, eventually};
+use crate::harness::{GatehouseCluster, eventually};
 use gatehouse::pb::etcdserverpb as pb;
 use std::fs;
 use std::process::{Command, Stdio};
@@ -11,10 +11,10 @@ const NO_SPACE: &str = "etcdserver: mvcc: database space exceeded";
 
 #[test]
 fn writes_beyond_quota_fail_until_compaction_and_alarm_disarm() {
-    let cluster = Cluster::start(3, &["--bcrypt-cost=4", "--quota-backend-bytes=200000"]);
+    let cluster = GatehouseCluster::start(3, &["--bcrypt-cost=4", "--quota-backend-bytes=200000"]);
     let (root, alice) = set_up_auth(&cluster.addresses());
     let status = block_on(async {
-        let root = Client::anonymous(&cluster.members[0].address());
+        let root = GrpcTestClient::anonymous(&cluster.members[0].address());
         let root = root.logged_in("root", "rootpw").await;
         let value = "x".repeat(10_000);
         let mut written = 0;
@@ -55,7 +55,7 @@ fn writes_beyond_quota_fail_until_compaction_and_alarm_disarm() {
 /// A file size limit (`ulimit -f`) simulates the full disk.
 #[test]
 fn member_exits_on_full_disk_and_keeps_acknowledged_writes() {
-    let mut cluster = Cluster::prepare(1, &[]);
+    let mut cluster = GatehouseCluster::prepare(1, &[]);
     let member = &mut cluster.members[0];
     let command = member.command();
     let log = member.data_dir.with_extension("full.log");
@@ -77,7 +77,7 @@ fn member_exits_on_full_disk_and_keeps_acknowledged_writes() {
     });
     let address = member.address();
     let acknowledged = block_on(async {
-        let client = Client::anonymous(&address);
+        let client = GrpcTestClient::anonymous(&address);
         let value = "x".repeat(100_000);
         let mut acknowledged = 0;
         while client

@@ -1,10 +1,10 @@
 //! Tests that a restarting or joining member never serves stale data: its state must be at least as new as any state
 //! that the member or its cluster has already served.
 
-use crate::client::{Client, block_on, grpc_error};
+use crate::client::{GrpcTestClient, block_on, grpc_error};
 use crate::cluster::retry;
 use crate::etcdctl::Etcdctl;
-use crate::harness::{Cluster, eventually, free_port, gatehouse};
+use crate::harness::{GatehouseCluster, eventually, free_port, gatehouse};
 use crate::http::client::http_request;
 use gatehouse::pb::etcdserverpb as pb;
 use gatehouse::platform::{Channel, ChannelOptions};
@@ -33,8 +33,8 @@ fn local_read() -> pb::RangeRequest {
 
 /// Starts a cluster and enables authentication, so that AuthEnable is the last log entry. At least the first member has
 /// applied that entry when this function returns.
-fn cluster_with_secret() -> Cluster {
-    let cluster = Cluster::start(3, &FLAGS);
+fn cluster_with_secret() -> GatehouseCluster {
+    let cluster = GatehouseCluster::start(3, &FLAGS);
     let etcdctl = Etcdctl::anonymous(&cluster.members[0].address());
     etcdctl.run("put k secret").assert_contains("OK");
     etcdctl
@@ -66,7 +66,7 @@ async fn grpc_health(address: &str) -> ServingStatus {
 
 /// Asserts that the member reports that it is not ready, and that it blocks calls over both gRPC and HTTP, even calls
 /// that need no quorum.
-fn assert_holds_calls(address: &str) {
+fn assert_blocks_calls(address: &str) {
     wait_until_live(address);
     let requests = [
         ("GET /version", "", 200),
@@ -93,7 +93,7 @@ fn assert_holds_calls(address: &str) {
         }
         block_on(async {
             assert_eq!(grpc_health(address).await, ServingStatus::NotServing);
-            let client = Client::anonymous(address);
+            let client = GrpcTestClient::anonymous(address);
             let watch = pb::WatchCreateRequest {
                 key: "k".into(),
                 ..Default::default()
@@ -123,7 +123,7 @@ fn assert_holds_calls(address: &str) {
 }
 
 async fn assert_denies_anonymous_read(address: &str) {
-    let denied = grpc_error(Client::anonymous(address).range(local_read()).await);
+    let denied = grpc_error(GrpcTestClient::anonymous(address).range(local_read()).await);
     assert_eq!(
         denied,
         Some((3, "etcdserver: user name is empty".to_owned()))
@@ -136,7 +136,7 @@ fn member_restarted_after_crash_blocks_calls_until_it_has_quorum() {
     cluster.members.iter_mut().for_each(|member| member.kill());
     let address = cluster.members[0].address();
     cluster.members[0].start();
-    assert_holds_calls(&address);
+    assert_blocks_calls(&address);
     cluster.members[1].start();
     block_on(async {
         retry(
@@ -165,16 +165,20 @@ fn cleanly_stopped_member_serves_its_last_state_without_quorum() {
 
 #[test]
 fn single_member_serves_acknowledged_writes_immediately_after_crash() {
-    let mut cluster = Cluster::start(1, &FLAGS);
+    let mut cluster = GatehouseCluster::start(1, &FLAGS);
     let address = cluster.members[0].address();
     for round in 0..10 {
         let value = round.to_string();
-        block_on(async { Client::anonymous(&address).set("k", &value).await }).unwrap();
+        block_on(async { GrpcTestClient::anonymous(&address).set("k", &value).await }).unwrap();
         cluster.members[0].kill();
         cluster.members[0].start();
         // The listener is open before the member has loaded its store, so the read is the first thing that it serves.
         eventually("a listener", || TcpStream::connect(&address).ok());
-        let read = block_on(async { Client::anonymous(&address).range(local_read()).await });
+        let read = block_on(async {
+            GrpcTestClient::anonymous(&address)
+                .range(local_read())
+                .await
+        });
         assert_eq!(
             read.unwrap().kvs.first().map(|kv| &kv.value[..]),
             Some(value.as_bytes())
@@ -184,7 +188,7 @@ fn single_member_serves_acknowledged_writes_immediately_after_crash() {
 
 #[test]
 fn joining_member_blocks_calls_until_it_has_caught_up() {
-    let mut cluster = Cluster::prepare(2, &FLAGS);
+    let mut cluster = GatehouseCluster::prepare(2, &FLAGS);
     let founder = format!("m0={}", cluster.members[0].peer_url());
     cluster.members[0].set_initial_cluster("new", &founder);
     cluster.members[0].start();
@@ -211,5 +215,5 @@ fn joining_member_blocks_calls_until_it_has_caught_up() {
     command.arg(format!("--listen-client-urls=http://{address}"));
     command.arg(format!("--advertise-client-urls=http://{address}"));
     cluster.members[1].start_with(command);
-    assert_holds_calls(&address);
+    assert_blocks_calls(&address);
 }

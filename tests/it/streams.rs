@@ -1,15 +1,15 @@
 //! Tests of progress notifications and keep-alives on streams that many watches or leases share.
 
-use crate::client::{Client, block_on};
-use crate::harness::Cluster;
+use crate::client::{GrpcTestClient, block_on};
+use crate::harness::GatehouseCluster;
 use crate::http::client::http_request;
 use futures_util::future::try_join_all;
 use gatehouse::pb::etcdserverpb as pb;
 use pb::watch_request::RequestUnion;
 
 #[test]
-fn progress_notification_is_never_below_start_revision() {
-    let cluster = Cluster::start_in_memory(&["--watch-progress-notify-interval=100ms"]);
+fn watch_progress_notification_is_never_below_the_watch_start_revision() {
+    let cluster = GatehouseCluster::start_in_memory(&["--watch-progress-notify-interval=100ms"]);
     let create = |watch_id, start_revision| {
         RequestUnion::CreateRequest(pb::WatchCreateRequest {
             key: "k".into(),
@@ -27,7 +27,7 @@ fn progress_notification_is_never_below_start_revision() {
     ];
     let address = cluster.members[0].address();
     let responses = block_on(async {
-        Client::anonymous(&address)
+        GrpcTestClient::anonymous(&address)
             .watch_responses(requests, 5)
             .await
     })
@@ -40,8 +40,8 @@ fn progress_notification_is_never_below_start_revision() {
 }
 
 #[test]
-fn keep_alives_on_one_stream_share_syncs_and_are_answered_in_order() {
-    let cluster = Cluster::start(1, &[]);
+fn lease_keep_alives_on_one_stream_share_fsyncs_and_are_answered_in_order() {
+    let cluster = GatehouseCluster::start(1, &[]);
     let address = cluster.members[0].address();
     let syncs = || -> u64 {
         let metrics = http_request(&address, "GET /metrics", &[], "").body;
@@ -52,7 +52,7 @@ fn keep_alives_on_one_stream_share_syncs_and_are_answered_in_order() {
     };
     let leases: Vec<i64> = (1..=600).collect();
     block_on(async {
-        let client = Client::anonymous(&address);
+        let client = GrpcTestClient::anonymous(&address);
         let grants = leases
             .iter()
             .map(|id| client.lease_grant(pb::LeaseGrantRequest { id: *id, ttl: 60 }));

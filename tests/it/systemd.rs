@@ -1,11 +1,11 @@
 //! Tests that a member notifies systemd when it is ready to serve clients and when it starts to shut down.
 
-use crate::harness::{Cluster, WAIT_TIMEOUT};
+use crate::harness::{GatehouseCluster, WAIT_TIMEOUT};
 use std::os::unix::net::UnixDatagram;
 
 #[test]
 fn member_notifies_systemd_when_ready_and_when_stopping() {
-    let mut cluster = Cluster::prepare(1, &[]);
+    let mut cluster = GatehouseCluster::prepare(1, &[]);
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("notify");
     let socket = UnixDatagram::bind(&path).unwrap();

@@ -1,8 +1,8 @@
 //! Tests of simple token expiry on the real clock.
 
-use crate::client::{Client, block_on, grpc_error};
+use crate::client::{GrpcTestClient, block_on, grpc_error};
 use crate::etcdctl::set_up_auth;
-use crate::harness::{Cluster, WAIT_TIMEOUT};
+use crate::harness::{GatehouseCluster, WAIT_TIMEOUT};
 use std::time::{Duration, Instant};
 
 const TTL: Duration = Duration::from_secs(1);
@@ -20,7 +20,7 @@ const FLAGS: [&str; 3] = [
 /// each member in turn.
 ///
 /// Returns `false` if a loaded machine stalled the test for nearly a whole TTL, which makes the attempt inconclusive.
-async fn keep_token_in_use(duration: Duration, clients: &[Client]) -> bool {
+async fn keep_token_in_use(duration: Duration, clients: &[GrpcTestClient]) -> bool {
     let (start, mut last) = (Instant::now(), Instant::now());
     for client in clients.iter().cycle() {
         if start.elapsed() >= duration {
@@ -39,7 +39,7 @@ async fn keep_token_in_use(duration: Duration, clients: &[Client]) -> bool {
 
 /// Sends reads, waiting for `pause` between them, until the client's token is rejected as expired. Returns the elapsed
 /// time.
-async fn wait_for_expiry(client: &Client, pause: Duration) -> Duration {
+async fn wait_for_expiry(client: &GrpcTestClient, pause: Duration) -> Duration {
     let start = Instant::now();
     loop {
         tokio::time::sleep(pause).await;
@@ -58,15 +58,15 @@ async fn wait_for_expiry(client: &Client, pause: Duration) -> Duration {
 
 #[test]
 fn token_is_refreshed_by_use_on_any_member_and_expires_when_idle() {
-    let mut cluster = Cluster::start(3, &FLAGS);
+    let mut cluster = GatehouseCluster::start(3, &FLAGS);
     set_up_auth(&cluster.addresses());
-    let anonymous: Vec<Client> = (cluster.members.iter())
-        .map(|member| Client::anonymous(&member.address()))
+    let anonymous: Vec<GrpcTestClient> = (cluster.members.iter())
+        .map(|member| GrpcTestClient::anonymous(&member.address()))
         .collect();
     block_on(async {
         for _ in 0..ATTEMPTS_MAX {
             let token = anonymous[0].login("alice", "alicepw").await.unwrap();
-            let alice: Vec<Client> = (anonymous.iter())
+            let alice: Vec<GrpcTestClient> = (anonymous.iter())
                 .map(|client| client.with_token("token", &token))
                 .collect();
             if keep_token_in_use(3 * TTL, &alice).await {
@@ -84,16 +84,16 @@ fn token_is_refreshed_by_use_on_any_member_and_expires_when_idle() {
 
 #[test]
 fn token_survives_restart_and_still_expires() {
-    let mut cluster = Cluster::start(1, &["--bcrypt-cost=4", "--auth-token-ttl=3"]);
+    let mut cluster = GatehouseCluster::start(1, &["--bcrypt-cost=4", "--auth-token-ttl=3"]);
     set_up_auth(&cluster.addresses());
     let address = cluster.members[0].address();
-    let token = block_on(Client::anonymous(&address).login("alice", "alicepw")).unwrap();
+    let token = block_on(GrpcTestClient::anonymous(&address).login("alice", "alicepw")).unwrap();
     cluster.members[0].kill();
     cluster.members[0].start();
     cluster.members[0].wait_until_ready(2);
     block_on(async {
         // A new leader resets the TTL of every token.
-        let alice = Client::anonymous(&address).with_token("token", &token);
+        let alice = GrpcTestClient::anonymous(&address).with_token("token", &token);
         assert_eq!(alice.get("foo").await.unwrap(), None);
         wait_for_expiry(&alice, Duration::from_secs(6)).await;
     });

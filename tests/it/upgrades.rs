@@ -2,7 +2,7 @@
 //! release.
 
 use crate::etcdctl::Etcdctl;
-use crate::harness::{Cluster, eventually};
+use crate::harness::{GatehouseCluster, eventually};
 use crate::http::client::http_request;
 
 const OLD_VERSION_FLAG: &str = "--emulated-version=0.1";
@@ -19,7 +19,8 @@ fn versions(address: &str) -> [String; 2] {
 
 #[test]
 fn new_feature_becomes_available_after_last_member_is_upgraded() {
-    let mut cluster = Cluster::start(3, &[OLD_VERSION_FLAG, "--enable-v2", "--bcrypt-cost=4"]);
+    let mut cluster =
+        GatehouseCluster::start(3, &[OLD_VERSION_FLAG, "--enable-v2", "--bcrypt-cost=4"]);
     let all = Etcdctl::anonymous(&cluster.addresses());
     let put = |address: &str| http_request(address, "PUT /v2/keys/a?value=1", &[], "");
     for at in 0..3 {
@@ -47,7 +48,7 @@ fn new_feature_becomes_available_after_last_member_is_upgraded() {
 
 #[test]
 fn member_older_than_cluster_version_can_neither_join_nor_restart() {
-    let mut cluster = Cluster::prepare(2, &["--bcrypt-cost=4"]);
+    let mut cluster = GatehouseCluster::prepare(2, &["--bcrypt-cost=4"]);
     let (first, second) = cluster.members.split_at_mut(1);
     let (first, second) = (&mut first[0], &mut second[0]);
     let mut list = format!("{}={}", first.name(), first.peer_url());

@@ -13,6 +13,8 @@ pub(crate) mod calls {
     pub type Called = crate::calls::CompletedCall;
     #[deprecated(note = "renamed to `RecordingClient`")]
     pub type Caller = crate::calls::RecordingClient;
+    #[deprecated(note = "renamed to `CallParams`")]
+    pub type Call<'c> = crate::calls::CallParams<'c>;
 }
 
 pub(crate) mod environment {
@@ -21,8 +23,8 @@ pub(crate) mod environment {
 }
 
 pub(crate) mod plan {
-    #[deprecated(note = "renamed to `ShownBug`")]
-    pub type Shown = crate::plan::ShownBug;
+    #[deprecated(note = "renamed to `ExpectedBug`")]
+    pub type Shown = crate::plan::ExpectedBug;
     #[deprecated(note = "renamed to `SimpleTokenConfig`")]
     pub type Tokens = crate::plan::SimpleTokenConfig;
     #[deprecated(note = "renamed to `LivenessCheck`")]
@@ -45,6 +47,20 @@ pub(crate) mod plan {
     pub type When = crate::plan::StepOptions;
     #[deprecated(note = "renamed to `ExpectedOutcome`")]
     pub use crate::plan::ExpectedOutcome as Expected;
+    #[deprecated(note = "renamed to `ClusterSpec`")]
+    pub type Cluster = crate::plan::ClusterSpec;
+    #[deprecated(note = "renamed to `NetworkSpec`")]
+    pub type Network = crate::plan::NetworkSpec;
+    #[deprecated(note = "renamed to `ClientSpec`")]
+    pub type Client = crate::plan::ClientSpec;
+    #[deprecated(note = "renamed to `RandomRange`")]
+    pub type Span = crate::plan::RandomRange;
+    #[deprecated(note = "renamed to `LinkDirection`")]
+    pub use crate::plan::LinkDirection as Direction;
+    #[deprecated(note = "renamed to `PlanReadError`")]
+    pub use crate::plan::PlanReadError as ReadError;
+    #[deprecated(note = "renamed to `PlanStep`")]
+    pub type Step = crate::plan::PlanStep;
 }
 
 pub(crate) mod rng {
@@ -60,4 +76,19 @@ pub mod chance {
 #[deprecated(note = "renamed to `environment`")]
 pub mod site {
     pub use crate::environment::*;
+}
+
+pub(crate) mod fuzz {
+    #[deprecated(note = "renamed to `FuzzProfile`")]
+    pub use crate::fuzz::FuzzProfile as Profile;
+}
+
+pub(crate) mod labels {
+    #[deprecated(note = "renamed to `StepLabels`")]
+    pub type Labels = crate::labels::StepLabels;
+}
+
+pub(crate) mod token {
+    #[deprecated(note = "renamed to `ClientToken`")]
+    pub type Token = crate::token::ClientToken;
 }

@@ -1,6 +1,6 @@
 //! The interface between clients and their environment: the cluster under test and the history recorder.
 
-use crate::labels::Labels;
+use crate::labels::StepLabels;
 use crate::plan::{ExternalJwt, MemberSelector, Plan};
 use crate::rng::Rng;
 use gatehouse::platform::Channel;
@@ -21,7 +21,7 @@ pub trait ClientEnvironment: Send + Sync + 'static {
     fn seed(&self) -> u64;
 
     /// Returns the progress of the plan's labelled steps, through which steps wait for each other.
-    fn labels(&self) -> &Labels;
+    fn labels(&self) -> &StepLabels;
 
     /// Records in the history that `client` sends `op` to `member`. `token` is the number of the call that produced the
     /// attached token. Returns the number of the new call.

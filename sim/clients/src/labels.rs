@@ -2,10 +2,12 @@
 //! those steps.
 
 use crate::plan::Plan;
-use crate::token::Token;
-use gatehouse::platform::{ValueSetter, watched};
+use crate::token::ClientToken;
+use gatehouse::platform::{WatchedValueSetter, watched};
 use std::collections::BTreeMap;
 use std::sync::Arc;
+
+pub use crate::deprecated::labels::*;
 
 /// Progress of a step that has a label, which other steps or faults can wait for.
 #[derive(Clone, Debug)]
@@ -13,22 +15,22 @@ enum StepProgress {
     NotSent,
     Sent,
     /// The step has finished. Holds the token if the step was a successful login.
-    Returned(Option<Token>),
+    Returned(Option<ClientToken>),
 }
 
 /// The progress of every labelled step of a plan. Clones share the same state.
 #[derive(Clone)]
-pub struct Labels(Arc<BTreeMap<String, ValueSetter<StepProgress>>>);
+pub struct StepLabels(Arc<BTreeMap<String, WatchedValueSetter<StepProgress>>>);
 
-impl Labels {
+impl StepLabels {
     /// Creates the progress tracker for the labelled steps of `plan`. No step has been sent yet.
-    pub fn new(plan: &Plan) -> Labels {
+    pub fn new(plan: &Plan) -> StepLabels {
         let steps = plan
             .setup
             .iter()
             .chain(plan.clients.iter().flat_map(|client| &client.steps));
         let labels = steps.filter_map(|step| step.when.label.clone());
-        Labels(Arc::new(
+        StepLabels(Arc::new(
             labels
                 .map(|label| (label, watched(StepProgress::NotSent).0))
                 .collect(),
@@ -42,7 +44,7 @@ impl Labels {
 
     /// Marks the step with this label as finished, and stores its token if it was a successful login. Does nothing if
     /// `label` is `None`.
-    pub fn returned(&self, label: Option<&String>, token: Option<Token>) {
+    pub fn returned(&self, label: Option<&String>, token: Option<ClientToken>) {
         self.set(label, StepProgress::Returned(token));
     }
 
@@ -59,7 +61,7 @@ impl Labels {
     }
 
     /// Waits until the step with this label has finished. Returns its token if it was a successful login.
-    pub async fn wait_returned(&self, label: &str) -> Option<Token> {
+    pub async fn wait_returned(&self, label: &str) -> Option<ClientToken> {
         match self
             .wait(label, |progress| {
                 matches!(progress, StepProgress::Returned(_))

@@ -111,7 +111,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_purpose_gets_a_different_stream_from_the_same_seed() {
+    fn each_rng_purpose_gets_different_numbers_from_the_same_seed() {
         let first = |purpose| Rng::new(7, purpose).draw();
         let draws = [
             first(RngPurpose::Faults),
@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn between_includes_both_bounds_and_edge_cases_are_handled() {
+    fn rng_between_includes_both_bounds_and_handles_edge_cases() {
         let mut rng = Rng::new(3, RngPurpose::Windows);
         let seen: std::collections::BTreeSet<u64> = (0..200).map(|_| rng.between(4, 6)).collect();
         assert_eq!(seen.into_iter().collect::<Vec<_>>(), [4, 5, 6]);

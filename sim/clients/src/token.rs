@@ -2,16 +2,18 @@
 
 use tonic::metadata::AsciiMetadataValue;
 
+pub use crate::deprecated::token::*;
+
 /// An auth token. Histories identify a token by the number of the call that produced it.
 #[derive(Clone)]
-pub struct Token {
+pub struct ClientToken {
     /// Number of the login call that produced the token.
     pub login: u64,
     /// The token's text, which is sent with each call.
     pub text: AsciiMetadataValue,
 }
 
-impl std::fmt::Debug for Token {
+impl std::fmt::Debug for ClientToken {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "Token(of call {})", self.login)
     }

@@ -88,7 +88,7 @@ fn main() {
 }
 
 #[test]
-fn verdict_names_the_calls_of_both_lock_holders() {
+fn violation_names_the_calls_of_both_clients_that_hold_the_lock() {
     let verdict = two_holders();
     assert_eq!(verdict.calls, [1, 3]);
     assert!(

@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn outlying_keys_do_not_grow_the_vector() {
+    fn very_large_keys_do_not_grow_the_dense_vector() {
         let few = check([u64::MAX, 1 << 50, 1 << 30, 1]);
         assert!(few.dense.len() <= 2);
         let many = check((0..1000).map(|number| number * 1000));

@@ -9,7 +9,7 @@
 
 use crate::history_file::{self, HistoryError};
 use crate::judgement::{self, Judgement};
-use crate::marks::{self, Marks};
+use crate::marks::{self, CoverageCounts};
 use crate::search::workload::{self, WorkloadParams};
 use crate::search::{self, Budget, SearchOutcome};
 use crate::verdict::Verdict;
@@ -537,7 +537,7 @@ pub fn op(op: &Op) -> String {
 
 /// Predecessor of [`marks::count`](crate::marks::count).
 #[deprecated(note = "use `marks::count`")]
-pub fn of_history(history: &History) -> Marks {
+pub fn of_history(history: &History) -> CoverageCounts {
     marks::count(&history.into())
 }
 
@@ -597,6 +597,8 @@ fn convert_known<T: Serialize, U: DeserializeOwned>(value: &T) -> U {
 pub(crate) mod search_aliases {
     #[deprecated(note = "renamed to `SearchOutcome`")]
     pub use crate::search::SearchOutcome as Settled;
+    #[deprecated(note = "renamed to `NoOrderExplanation`")]
+    pub type Explanation = crate::search::NoOrderExplanation;
 }
 
 #[allow(
@@ -615,4 +617,22 @@ pub(crate) mod search_workload_aliases {
 pub(crate) mod words_aliases {
     #[deprecated(note = "renamed to `describe_v2_request`")]
     pub use crate::words::describe_v2_request as asked;
+}
+
+#[allow(
+    missing_docs,
+    reason = "the deprecation note names the documented successor"
+)]
+pub(crate) mod root_aliases {
+    #[deprecated(note = "renamed to `KeyRange`")]
+    pub type Span = crate::KeyRange;
+}
+
+#[allow(
+    missing_docs,
+    reason = "the deprecation note names the documented successor"
+)]
+pub(crate) mod marks_aliases {
+    #[deprecated(note = "renamed to `CoverageCounts`")]
+    pub type Marks = crate::marks::CoverageCounts;
 }

@@ -104,8 +104,10 @@ pub mod search;
 mod deprecated;
 
 pub use checker::Staleness;
+#[doc(hidden)]
+pub use deprecated::root_aliases::*;
 #[expect(deprecated, reason = "earlier releases had these paths")]
 pub use deprecated::{examine, examine_briefly, history, judge};
 pub use judgement::{Judgement, assess, assess_briefly, verdict_of};
 #[doc(hidden)]
-pub use model::{Refusal, Span};
+pub use model::{KeyRange, Refusal};

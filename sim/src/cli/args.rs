@@ -5,7 +5,7 @@ use crate::cli::options::{
 };
 use clap::{Parser, Subcommand};
 use gatehouse_judge::jepsen::Object;
-use gatehouse_sim::fuzz::Profile;
+use gatehouse_sim::fuzz::FuzzProfile;
 use gatehouse_sim::plan::bug_names;
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
@@ -20,16 +20,16 @@ const EXIT_CODES: &str = "Exit codes: 0 every run ok (with --bug: bug found); 1 
 /// Without a command, it runs every scenario on the seeds that the scenario's file lists.
 #[derive(Debug, Parser)]
 #[command(name = "gatehouse-sim", version, after_help = EXIT_CODES, args_conflicts_with_subcommands = true)]
-pub(crate) struct Args {
+pub(crate) struct SimulatorArgs {
     /// Options that apply when no command is given.
     #[command(flatten)]
     options: CommonOptions,
     #[command(subcommand)]
-    pub(crate) command: Option<Command>,
+    pub(crate) command: Option<SimulatorCommand>,
 }
 
 #[derive(Debug, Subcommand)]
-pub(crate) enum Command {
+pub(crate) enum SimulatorCommand {
     /// Runs scenarios on the seeds that their files list, or on the given seeds
     Run {
         /// Scenario files or names [default: all scenarios]
@@ -84,7 +84,7 @@ pub(crate) enum Command {
         #[command(flatten)]
         seeds: SeedArgs,
         #[arg(long, value_name = "P", help = profile_help("Runs generated plans of this profile instead of scenarios"), value_parser = parse_profile, conflicts_with_all = ["files", "all"], requires = "seeds_given")]
-        profile: Option<Profile>,
+        profile: Option<FuzzProfile>,
         #[command(flatten)]
         server: SimulationOptions,
         #[command(flatten)]
@@ -137,10 +137,10 @@ pub(crate) struct FuzzArgs {
     #[arg(long)]
     pub(crate) no_shrink: bool,
     #[arg(long, value_name = "P", help = profile_help("Profile of the generated plans"), value_parser = parse_profile, default_value = "default")]
-    pub(crate) profile: Profile,
+    pub(crate) profile: FuzzProfile,
     /// Splits the seeds into N equal shards and runs shard I
     #[arg(long, value_name = "I/N", value_parser = parse_shard)]
-    pub(crate) shard: Option<Shard>,
+    pub(crate) shard: Option<SeedShard>,
     #[command(flatten)]
     options: CommonOptions,
 }
@@ -180,45 +180,50 @@ pub(crate) struct PlanArgs {
     #[arg(long, value_name = "NAME")]
     pub(crate) scenario: Option<String>,
     #[arg(long, value_name = "P", help = profile_help("Profile of the plan to generate if the argument is a seed"), value_parser = parse_profile, conflicts_with = "scenario")]
-    pub(crate) profile: Option<Profile>,
+    pub(crate) profile: Option<FuzzProfile>,
     /// Seed for a plan file [default: the first seed that the file lists]
     #[arg(long, value_name = "N")]
     pub(crate) seed: Option<u64>,
 }
 
-impl Args {
+impl SimulatorArgs {
     /// Returns the options that are shared between commands. Options that the given command does not accept have their
     /// default values.
     pub(crate) fn options(&self) -> CommonOptions {
         let (server, jobs, kept, output) = match &self.command {
             None => return self.options.clone(),
-            Some(Command::Run { options, .. } | Command::Fuzz(FuzzArgs { options, .. })) => {
+            Some(
+                SimulatorCommand::Run { options, .. }
+                | SimulatorCommand::Fuzz(FuzzArgs { options, .. }),
+            ) => {
                 return options.clone();
             }
-            Some(Command::Replay {
+            Some(SimulatorCommand::Replay {
                 server,
                 kept,
                 output,
                 ..
             }) => (Some(server), None, Some(kept), output),
-            Some(Command::Shrink {
+            Some(SimulatorCommand::Shrink {
                 server,
                 jobs,
                 kept,
                 output,
                 ..
             }) => (Some(server), Some(jobs), Some(kept), output),
-            Some(Command::Twice { server, output, .. }) => (Some(server), None, None, output),
-            Some(Command::Bugs(BugsArgs {
+            Some(SimulatorCommand::Twice { server, output, .. }) => {
+                (Some(server), None, None, output)
+            }
+            Some(SimulatorCommand::Bugs(BugsArgs {
                 server,
                 jobs,
                 output,
                 ..
             })) => (Some(server), Some(jobs), None, output),
             Some(
-                Command::Check { output, .. }
-                | Command::Report { output, .. }
-                | Command::Scenarios { output, .. },
+                SimulatorCommand::Check { output, .. }
+                | SimulatorCommand::Report { output, .. }
+                | SimulatorCommand::Scenarios { output, .. },
             ) => (None, None, None, output),
         };
         CommonOptions {
@@ -237,12 +242,12 @@ fn profile_help(description: &str) -> String {
 }
 
 fn profile_names() -> String {
-    Profile::ALL.map(Profile::name).join(", ")
+    FuzzProfile::ALL.map(FuzzProfile::name).join(", ")
 }
 
-fn parse_profile(name: &str) -> Result<Profile, String> {
+fn parse_profile(name: &str) -> Result<FuzzProfile, String> {
     let names = profile_names();
-    Profile::named(name).ok_or_else(|| format!("unknown profile; expected one of {names}"))
+    FuzzProfile::named(name).ok_or_else(|| format!("unknown profile; expected one of {names}"))
 }
 
 /// Returns the comma-separated names of the models for Jepsen histories.
@@ -262,7 +267,7 @@ fn parse_model(name: &str) -> Result<Object, String> {
 
 /// One of several equal parts of a seed range, as given by `--shard I/N`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Shard {
+pub(crate) struct SeedShard {
     /// Number of this shard, from 1 to `of`.
     number: u64,
     of: u64,
@@ -280,8 +285,8 @@ pub(crate) struct SeedSequence {
 impl SeedSequence {
     /// Returns the seeds that belong to `shard`, or all of `seeds` if `shard` is `None`. With n shards, each gets every
     /// n-th seed, so that all shards take about equally long.
-    pub(crate) fn of(seeds: &RangeInclusive<u64>, shard: Option<Shard>) -> SeedSequence {
-        let Shard { number, of } = shard.unwrap_or(Shard { number: 1, of: 1 });
+    pub(crate) fn of(seeds: &RangeInclusive<u64>, shard: Option<SeedShard>) -> SeedSequence {
+        let SeedShard { number, of } = shard.unwrap_or(SeedShard { number: 1, of: 1 });
         let all = (seeds.end() - seeds.start()).saturating_add(1);
         let count = all.saturating_sub(number - 1).div_ceil(of);
         SeedSequence {
@@ -297,17 +302,17 @@ impl SeedSequence {
     }
 }
 
-impl std::fmt::Display for Shard {
+impl std::fmt::Display for SeedShard {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "{}-of-{}", self.number, self.of)
     }
 }
 
-fn parse_shard(text: &str) -> Result<Shard, String> {
+fn parse_shard(text: &str) -> Result<SeedShard, String> {
     let parts = text.split_once('/');
     let number = |text: &str| text.parse::<u64>().ok();
     match parts.and_then(|(index, total)| Some((number(index)?, number(total)?))) {
-        Some((number, of)) if 1 <= number && number <= of => Ok(Shard { number, of }),
+        Some((number, of)) if 1 <= number && number <= of => Ok(SeedShard { number, of }),
         Some((number, of)) => Err(format!("there is no shard {number} of {of}")),
         None => Err("expected two numbers separated by /, such as 2/4".to_owned()),
     }
@@ -383,7 +388,7 @@ mod tests {
 
     #[test]
     fn clap_definition_is_valid() {
-        Args::command().debug_assert();
+        SimulatorArgs::command().debug_assert();
     }
 
     #[test]
@@ -407,7 +412,7 @@ mod tests {
     }
 
     #[test]
-    fn minutes_accepts_fractions_and_rejects_invalid_values() {
+    fn minutes_flag_accepts_fractions_and_rejects_invalid_values() {
         assert_eq!(parse_minutes("0.5"), Ok(Duration::from_secs(30)));
         for wrong in ["-1", "NaN", "inf", "1e9", "soon"] {
             assert!(parse_minutes(wrong).is_err(), "{wrong}");
@@ -418,15 +423,15 @@ mod tests {
     fn every_seed_is_in_exactly_one_shard() {
         for of in 1..=7 {
             let shards =
-                (1..=of).map(|number| SeedSequence::of(&(5..=24), Some(Shard { number, of })));
+                (1..=of).map(|number| SeedSequence::of(&(5..=24), Some(SeedShard { number, of })));
             let seeds = shards.flat_map(|shard| (0..shard.count).map(move |index| shard.at(index)));
             let mut seeds: Vec<u64> = seeds.collect();
             seeds.sort_unstable();
             assert_eq!(seeds, Vec::from_iter(5..=24), "{of} shards");
         }
-        let last_of_many = Shard { number: 9, of: 9 };
+        let last_of_many = SeedShard { number: 9, of: 9 };
         assert_eq!(SeedSequence::of(&(1..=5), Some(last_of_many)).count, 0);
-        assert_eq!(parse_shard("2/4"), Ok(Shard { number: 2, of: 4 }));
+        assert_eq!(parse_shard("2/4"), Ok(SeedShard { number: 2, of: 4 }));
         for (wrong, why) in [
             ("0/4", "there is no shard 0 of 4"),
             ("5/4", "there is no shard 5 of 4"),
@@ -440,7 +445,7 @@ mod tests {
 
     #[test]
     fn help_of_each_command_lists_exactly_its_accepted_options() {
-        let program = Args::command();
+        let program = SimulatorArgs::command();
         let shown = |command: &clap::Command| -> BTreeSet<String> {
             assert!(
                 command
@@ -461,7 +466,7 @@ mod tests {
             let help = command.clone().render_long_help().to_string();
             for option in &all {
                 let option = format!("--{option}");
-                let parsed = Args::try_parse_from(["gatehouse-sim", name, &option]);
+                let parsed = SimulatorArgs::try_parse_from(["gatehouse-sim", name, &option]);
                 let is_unknown =
                     parsed.is_err_and(|error| error.kind() == ErrorKind::UnknownArgument);
                 let is_shown = help
@@ -483,14 +488,14 @@ mod tests {
             "gatehouse-sim --jobs 2",
             "gatehouse-sim run --seeds 1..3 --jobs 2",
         ] {
-            let args = Args::try_parse_from(line.split(' ')).unwrap();
+            let args = SimulatorArgs::try_parse_from(line.split(' ')).unwrap();
             assert_eq!(args.options().jobs.jobs, Some(2));
         }
         for line in [
             "gatehouse-sim --jobs 2 run",
             "gatehouse-sim run --seed 1 --seeds 1..3",
         ] {
-            let error = Args::try_parse_from(line.split(' ')).unwrap_err();
+            let error = SimulatorArgs::try_parse_from(line.split(' ')).unwrap_err();
             assert_eq!(error.kind(), ErrorKind::ArgumentConflict, "{error}");
         }
     }

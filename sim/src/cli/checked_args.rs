@@ -4,7 +4,7 @@
 use crate::cli::options::{CommonOptions as Typed, OutputFormat};
 use gatehouse::planted::Bug;
 use gatehouse_sim::plan::no_such_bug;
-use gatehouse_sim::run::Options;
+use gatehouse_sim::run::RunOptions;
 use gatehouse_sim::run::log_lines;
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -14,7 +14,7 @@ const DEFAULT_REPORT_DIRECTORY: &str = "reports/latest";
 
 /// Validated command-line settings that all commands share.
 #[derive(Clone, Debug)]
-pub(crate) struct CheckedArgs {
+pub(crate) struct ValidatedArgs {
     /// Planted bugs selected by `--bug`; empty without that flag.
     pub(crate) bugs: Vec<Bug>,
     /// Value of `--bug` as given, for passing on to child processes.
@@ -40,12 +40,12 @@ pub(crate) struct CheckedArgs {
     pub(crate) details: bool,
 }
 
-impl CheckedArgs {
+impl ValidatedArgs {
     /// Validates the shared options and fills in defaults from the environment.
     ///
     /// # Errors
     /// Returns a message for the user if the planted bug is unknown or the log level is invalid.
-    pub(crate) fn new(given: &Typed) -> Result<CheckedArgs, String> {
+    pub(crate) fn new(given: &Typed) -> Result<ValidatedArgs, String> {
         let Typed {
             server,
             jobs,
@@ -61,7 +61,7 @@ impl CheckedArgs {
         let level = level.or_else(|| std::env::var("RUST_LOG").ok());
         let cores = || std::thread::available_parallelism().map_or(1, usize::from);
         let report = kept.report.clone();
-        Ok(CheckedArgs {
+        Ok(ValidatedArgs {
             bugs,
             bug_name: server.bug.clone(),
             general: server.general,
@@ -91,16 +91,16 @@ impl CheckedArgs {
 
     /// Returns the options for a fast run with the planted bug `bug`. Such a run records no raft messages and checks
     /// only the members' events, so its verdict has no detailed explanation.
-    pub(crate) fn brief_options(&self, bug: Option<Bug>) -> Options {
-        Options {
+    pub(crate) fn brief_options(&self, bug: Option<Bug>) -> RunOptions {
+        RunOptions {
             brief: true,
             ..self.options(bug)
         }
     }
 
     /// Returns the options for a run with the planted bug `bug`.
-    pub(crate) fn options(&self, bug: Option<Bug>) -> Options {
-        Options {
+    pub(crate) fn options(&self, bug: Option<Bug>) -> RunOptions {
+        RunOptions {
             bug,
             general: self.general,
             brief: false,
@@ -151,7 +151,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn bare_log_level_applies_only_to_project_crates() {
+    fn log_level_without_a_target_applies_only_to_project_crates() {
         assert_eq!(log_directives("off"), Ok(None));
         assert_eq!(
             log_directives("debug"),
@@ -169,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn bug_slug_selects_all_its_variants() {
+    fn planted_bug_name_selects_all_variants_of_the_bug() {
         assert_eq!(bugs_by_slug("authn-changepw-toctou").unwrap().len(), 3);
         assert_eq!(
             bugs_by_slug("authn-changepw-toctou/b").unwrap(),

@@ -100,7 +100,7 @@ fn text_with_header(plan: &Plan, origin: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use gatehouse_sim::fuzz::{self, Profile};
+    use gatehouse_sim::fuzz::{self, FuzzProfile};
 
     fn destination_in(directory: &Path) -> PlanDestination {
         PlanDestination {
@@ -113,7 +113,7 @@ mod tests {
     fn saved_plan_never_overwrites_a_different_plan() {
         let directory = tempfile::tempdir().unwrap();
         let found = directory.path().join("found");
-        let generate = |seed| fuzz::plan(Profile::ALL[0], seed);
+        let generate = |seed| fuzz::plan(FuzzProfile::ALL[0], seed);
         for (seed, name) in [(1, "find"), (2, "find-2"), (1, "find"), (2, "find-2")] {
             let mut plan = generate(seed);
             let file = save(&mut plan, "Drawn", &[destination_in(&found)]).unwrap();
@@ -125,12 +125,12 @@ mod tests {
     }
 
     #[test]
-    fn plan_is_saved_to_next_destination_if_one_fails() {
+    fn plan_is_saved_in_the_next_directory_if_the_first_cannot_be_written() {
         let directory = tempfile::tempdir().unwrap();
         let missing = directory.path().join("no-source-tree/found");
         let no_directory = directory.path().join("file");
         fs::write(&no_directory, "").unwrap();
-        let mut plan = fuzz::plan(Profile::ALL[0], 1);
+        let mut plan = fuzz::plan(FuzzProfile::ALL[0], 1);
         let destinations = [
             destination_in(&missing),
             destination_in(&no_directory),

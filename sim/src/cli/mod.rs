@@ -13,8 +13,8 @@ mod progress;
 mod report_directory;
 mod results_file;
 
-use args::{Args, Command, SeedArgs};
-use checked_args::CheckedArgs;
+use args::{SeedArgs, SimulatorArgs, SimulatorCommand};
+use checked_args::ValidatedArgs;
 use clap::Parser as _;
 use commands::{
     CommandError, ExitStatus, bugs, check, fuzz, replay, report, run, scenarios, shrink, twice,
@@ -27,11 +27,11 @@ pub(crate) fn main() -> ExitCode {
     gatehouse_sim::run::log_lines::report_panics();
     #[cfg(feature = "manual")]
     if let Some(written) =
-        gatehouse::manual::generate_if_requested(<Args as clap::CommandFactory>::command())
+        gatehouse::manual::generate_if_requested(<SimulatorArgs as clap::CommandFactory>::command())
     {
         return written;
     }
-    let args = match Args::try_parse() {
+    let args = match SimulatorArgs::try_parse() {
         Ok(args) => args,
         Err(clap_error) => return ExitCode::from(print_clap_output(&clap_error)),
     };
@@ -77,31 +77,33 @@ fn print_clap_output(clap_error: &clap::Error) -> u8 {
     }
 }
 
-fn execute(args: Args, out: &mut impl Write) -> Result<ExitStatus, CommandError> {
-    let checked = CheckedArgs::new(&args.options()).map_err(CommandError::Usage)?;
+fn execute(args: SimulatorArgs, out: &mut impl Write) -> Result<ExitStatus, CommandError> {
+    let checked = ValidatedArgs::new(&args.options()).map_err(CommandError::Usage)?;
     match args.command {
         None => run::execute(&[], &SeedArgs::default(), &checked, out),
-        Some(Command::Run { files, seeds, .. }) => run::execute(&files, &seeds, &checked, out),
-        Some(Command::Fuzz(fuzz_args)) => fuzz::execute(&fuzz_args, &checked, out),
-        Some(Command::Replay { what, verbose, .. }) => {
+        Some(SimulatorCommand::Run { files, seeds, .. }) => {
+            run::execute(&files, &seeds, &checked, out)
+        }
+        Some(SimulatorCommand::Fuzz(fuzz_args)) => fuzz::execute(&fuzz_args, &checked, out),
+        Some(SimulatorCommand::Replay { what, verbose, .. }) => {
             replay::execute(&what, verbose, checked, out)
         }
-        Some(Command::Shrink { what, minutes, .. }) => {
+        Some(SimulatorCommand::Shrink { what, minutes, .. }) => {
             shrink::execute(&what, minutes, &checked, out)
         }
-        Some(Command::Twice {
+        Some(SimulatorCommand::Twice {
             files,
             seeds,
             profile,
             ..
         }) => twice::execute(&files, profile, &seeds, &checked, out),
-        Some(Command::Bugs(bugs_args)) => bugs::execute(&bugs_args, &checked, out),
-        Some(Command::Check {
+        Some(SimulatorCommand::Bugs(bugs_args)) => bugs::execute(&bugs_args, &checked, out),
+        Some(SimulatorCommand::Check {
             histories, model, ..
         }) => check::execute(&histories, model, &checked, out),
-        Some(Command::Scenarios { export, .. }) => {
+        Some(SimulatorCommand::Scenarios { export, .. }) => {
             scenarios::execute(export.as_deref(), &checked, out)
         }
-        Some(Command::Report { run, .. }) => report::execute(&run, &checked, out),
+        Some(SimulatorCommand::Report { run, .. }) => report::execute(&run, &checked, out),
     }
 }

@@ -1,8 +1,8 @@
 //! Prints results as JSON lines or as a table. Results go to stdout, and diagnostics go to stderr.
 
-use gatehouse_judge::marks::Marks;
+use gatehouse_judge::marks::CoverageCounts;
 use gatehouse_judge::verdict::{Verdict, VerdictKind};
-use gatehouse_sim::run::{COMMIT, Run};
+use gatehouse_sim::run::{COMMIT, FinishedRun};
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::io::{self, Write};
@@ -11,7 +11,7 @@ use std::time::Duration;
 
 /// JSON output line for one run.
 #[derive(Serialize)]
-struct RunLine<'r> {
+struct RunJsonLine<'r> {
     scenario: &'r str,
     seed: u64,
     verdict: VerdictKind,
@@ -21,7 +21,7 @@ struct RunLine<'r> {
     virtual_ms: u128,
     wall_ms: u128,
     bug: Option<&'r str>,
-    marks: &'r Marks,
+    marks: &'r CoverageCounts,
     staleness_ms: u64,
     staleness_entries: u64,
     sentence: &'r str,
@@ -43,10 +43,14 @@ pub(crate) fn json_line(out: &mut impl Write, object: &impl Serialize) -> io::Re
 }
 
 /// Prints one run as a JSON line.
-pub(crate) fn json_run(out: &mut impl Write, run: &Run, history: Option<&Path>) -> io::Result<()> {
+pub(crate) fn json_run(
+    out: &mut impl Write,
+    run: &FinishedRun,
+    history: Option<&Path>,
+) -> io::Result<()> {
     json_line(
         out,
-        &RunLine {
+        &RunJsonLine {
             scenario: &run.scenario,
             seed: run.seed,
             verdict: run.verdict.kind,
@@ -84,12 +88,12 @@ pub(crate) struct RunSummary<'r> {
     pub(crate) ops: u64,
     pub(crate) virtual_time: Duration,
     pub(crate) wall_time: Duration,
-    pub(crate) marks: &'r Marks,
+    pub(crate) marks: &'r CoverageCounts,
 }
 
 impl<'r> RunSummary<'r> {
     /// Returns the summary of `run`.
-    pub(crate) fn of(run: &'r Run) -> RunSummary<'r> {
+    pub(crate) fn of(run: &'r FinishedRun) -> RunSummary<'r> {
         RunSummary {
             scenario: &run.scenario,
             bug: run.bug,
@@ -119,7 +123,7 @@ pub(crate) struct ResultsTable {
     /// Whether the time columns show the sum of the runs' own durations (CPU time) instead of elapsed time.
     shows_cpu_time: bool,
     rows: Vec<ResultsRow>,
-    marks: Marks,
+    marks: CoverageCounts,
     /// Number of runs whose verdict was not "ok".
     failed: u64,
 }

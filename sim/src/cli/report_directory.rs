@@ -4,7 +4,7 @@ use gatehouse_judge::history_file::{HistoryError, load_history, save_history};
 use gatehouse_judge::record::{History, What};
 use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_sim::plan::{Plan, text};
-use gatehouse_sim::run::Run;
+use gatehouse_sim::run::FinishedRun;
 use std::collections::BTreeSet;
 use std::fs::File;
 use std::path::{Path, PathBuf};
@@ -42,7 +42,10 @@ impl ReportDirectory {
     ///
     /// # Errors
     /// Returns an error if a file cannot be written.
-    pub(crate) fn store_if_needed(&mut self, run: &Run) -> Result<Option<PathBuf>, HistoryError> {
+    pub(crate) fn store_if_needed(
+        &mut self,
+        run: &FinishedRun,
+    ) -> Result<Option<PathBuf>, HistoryError> {
         let first = self.seen.insert((run.scenario.clone(), run.bug));
         if !first && run.verdict.kind == VerdictKind::Ok {
             return Ok(None);
@@ -101,7 +104,7 @@ impl ReportDirectory {
     /// Returns an error if a file cannot be written.
     pub(crate) fn store_with_plan(
         &mut self,
-        run: &Run,
+        run: &FinishedRun,
         plan: &Plan,
     ) -> Result<PathBuf, HistoryError> {
         let history = self.store_if_needed(run)?;

@@ -3,10 +3,10 @@
 
 use super::file_error::with_path;
 use super::output::{RunSummary, json_run};
-use gatehouse_judge::marks::{self, Marks};
+use gatehouse_judge::marks::{self, CoverageCounts};
 use gatehouse_judge::record::{Event, History, What};
 use gatehouse_judge::verdict::{Verdict, VerdictKind};
-use gatehouse_sim::run::Run;
+use gatehouse_sim::run::FinishedRun;
 use serde::Deserialize;
 use std::fs::{File, OpenOptions, TryLockError};
 use std::io::{self, BufRead as _, BufReader, Seek as _, SeekFrom, Write as _};
@@ -34,7 +34,7 @@ pub(crate) struct StoredRunResult {
     ops: u64,
     virtual_ms: u64,
     wall_ms: u64,
-    marks: Marks,
+    marks: CoverageCounts,
     /// Commit of the build that executed the run.
     #[serde(default)]
     commit: Option<String>,
@@ -137,7 +137,7 @@ impl ResultsFile {
     ///
     /// # Errors
     /// Returns an error if the write fails.
-    pub(crate) fn add(&mut self, run: &Run, history: Option<&Path>) -> io::Result<()> {
+    pub(crate) fn add(&mut self, run: &FinishedRun, history: Option<&Path>) -> io::Result<()> {
         let mut line = Vec::new();
         json_run(&mut line, run, history)?;
         self.0.write_all(&line)
@@ -226,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn resume_truncates_an_incomplete_last_line() {
+    fn resuming_truncates_an_incomplete_last_line_of_the_results_file() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("runs.jsonl");
         let line = |seed| line(seed, "ok", "");
@@ -243,7 +243,7 @@ mod tests {
     }
 
     #[test]
-    fn locked_results_file_rejects_a_second_session() {
+    fn results_file_cannot_be_opened_by_two_fuzz_sessions_at_once() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("runs.jsonl");
         let first = ResultsFile::create(&path).unwrap();
@@ -263,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn new_session_backs_up_earlier_results() {
+    fn new_fuzz_session_backs_up_earlier_results() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("fuzz.runs.jsonl");
         for seed in 1..=2 {

@@ -1,6 +1,6 @@
 //! Extracts the data for the HTML report from the events of a run.
 
-use gatehouse_judge::marks::{self, Marks};
+use gatehouse_judge::marks::{self, CoverageCounts};
 use gatehouse_judge::record::{Applied, History, Messages, Outcome, What};
 use gatehouse_judge::summary::Summary;
 use gatehouse_judge::verdict::{Verdict, VerdictKind};
@@ -29,7 +29,7 @@ pub(super) struct ReportData {
     members: Vec<MemberTimeline>,
     entries: Vec<ReportLogEntry>,
     pub(super) faults: Vec<(u64, String)>,
-    marks: Marks,
+    marks: CoverageCounts,
     /// Raft messages between members, or `None` if the history does not record them.
     messages: Option<Vec<Messages>>,
     end: u64,

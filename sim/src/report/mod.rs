@@ -11,7 +11,7 @@ use data::ReportData;
 use gatehouse_judge::record::History;
 use gatehouse_judge::verdict::Verdict;
 use serde::Serialize;
-use story::KeyEvent;
+use story::SummaryEvent;
 
 /// HTML template of the report. The run's data replaces [`DATA_PLACEHOLDER`]. The script that displays raft messages
 /// replaces `MESSAGES_PLACEHOLDER`.
@@ -25,7 +25,7 @@ const MESSAGES_PLACEHOLDER: &str = "{{messages}}";
 struct PageContent<'p> {
     #[serde(flatten)]
     data: ReportData,
-    story: Vec<KeyEvent>,
+    story: Vec<SummaryEvent>,
     /// TOML text of the plan that was run, if it is known.
     #[serde(skip_serializing_if = "Option::is_none")]
     plan: Option<&'p str>,
@@ -39,7 +39,7 @@ impl<'p> PageContent<'p> {
         plan: Option<&'p str>,
     ) -> PageContent<'p> {
         let data = ReportData::of(history, verdict, again);
-        let story = story::key_events(&data, &verdict.calls);
+        let story = story::summary_events(&data, &verdict.calls);
         PageContent { data, story, plan }
     }
 }
@@ -67,6 +67,6 @@ pub fn page_with_plan(
 /// Returns a summary of the run's most important calls and faults, in at most twelve lines.
 pub fn story(history: &History, verdict: &Verdict) -> Vec<String> {
     let content = PageContent::of(history, verdict, &[], None);
-    let line = |step: &KeyEvent| format!("{:>9}  {}", step.at, step.what);
+    let line = |step: &SummaryEvent| format!("{:>9}  {}", step.at, step.what);
     content.story.iter().map(line).collect()
 }

@@ -5,14 +5,14 @@ use gatehouse_judge::words;
 use serde::Serialize;
 
 /// Maximum number of events in a run's summary.
-const STEPS_MAX: usize = 12;
+const SUMMARY_EVENTS_MAX: usize = 12;
 
 /// Maximum number of events of each kind (faults, auth changes, writes) in the summary of a long run.
-const STEPS_PER_KIND_MAX: usize = 3;
+const SUMMARY_EVENTS_PER_KIND_MAX: usize = 3;
 
 /// One event in the summary of a run: a call or a fault.
 #[derive(Serialize)]
-pub(super) struct KeyEvent {
+pub(super) struct SummaryEvent {
     /// Virtual time of the event, formatted for display.
     pub(super) at: String,
     pub(super) what: String,
@@ -23,7 +23,7 @@ pub(super) struct KeyEvent {
 /// Returns the events for the run's summary, in time order. They are the calls that the verdict refers to (`named`),
 /// and the latest faults, auth changes and writes before those calls ended. Other calls are included if there are few
 /// of them.
-pub(super) fn key_events(data: &ReportData, named: &[u64]) -> Vec<KeyEvent> {
+pub(super) fn summary_events(data: &ReportData, named: &[u64]) -> Vec<SummaryEvent> {
     let (verdict_calls, mut others): (Vec<&ReportCall>, Vec<&ReportCall>) = data
         .calls
         .iter()
@@ -46,35 +46,35 @@ pub(super) fn key_events(data: &ReportData, named: &[u64]) -> Vec<KeyEvent> {
             && member.is_none_or(|member| what.contains(member))
     });
     let mut faults = faults.rev().map(|(at, what)| {
-        let step = KeyEvent {
+        let step = SummaryEvent {
             at: words::seconds(*at),
             what: what.clone(),
             named: *what == data.sentence,
         };
         (*at, step)
     });
-    let mut steps: Vec<(u64, KeyEvent)> = verdict_calls
+    let mut steps: Vec<(u64, SummaryEvent)> = verdict_calls
         .iter()
         .map(|call| call_event(call, true))
         .collect();
     steps.extend(faults.by_ref().take(if verdict_calls.is_empty() {
-        STEPS_MAX
+        SUMMARY_EVENTS_MAX
     } else {
-        STEPS_PER_KIND_MAX
+        SUMMARY_EVENTS_PER_KIND_MAX
     }));
     others.reverse();
     for is_relevant in [changes_auth, changes_keys] {
         let closest = others
             .extract_if(.., |call| is_relevant(call))
-            .take(STEPS_PER_KIND_MAX);
+            .take(SUMMARY_EVENTS_PER_KIND_MAX);
         steps.extend(closest.map(|call| call_event(call, false)));
     }
     // A small plan, such as a minimised one, is shown in full.
-    if others.len() <= STEPS_MAX {
+    if others.len() <= SUMMARY_EVENTS_MAX {
         steps.extend(others.iter().map(|call| call_event(call, false)));
         steps.extend(faults);
     }
-    steps.truncate(STEPS_MAX);
+    steps.truncate(SUMMARY_EVENTS_MAX);
     steps.sort_by_key(|(at, _)| *at);
     steps.into_iter().map(|(_, step)| step).collect()
 }
@@ -119,7 +119,7 @@ fn changes_auth(call: &ReportCall) -> bool {
         && !reads.iter().any(|kind| call.op.starts_with(kind))
 }
 
-fn call_event(call: &ReportCall, named: bool) -> (u64, KeyEvent) {
+fn call_event(call: &ReportCall, named: bool) -> (u64, SummaryEvent) {
     let token = call.token.map(|login| format!(", token of call {login}"));
     let end = call.to.map(|to| format!(", until {}", words::seconds(to)));
     let what = format!(
@@ -133,5 +133,5 @@ fn call_event(call: &ReportCall, named: bool) -> (u64, KeyEvent) {
         call.outcome
     );
     let at = words::seconds(call.from);
-    (call.from, KeyEvent { at, what, named })
+    (call.from, SummaryEvent { at, what, named })
 }

@@ -1,7 +1,7 @@
 //! Tests that the HTML report explains a failure, is self-contained, and escapes the data that it shows.
 
 use super::*;
-use crate::run::{Options, run};
+use crate::run::{RunOptions, run};
 use gatehouse::planted::Bug;
 use gatehouse_clients::plan::{Plan, scenarios};
 use gatehouse_judge::history_file::load_history_from;
@@ -9,10 +9,10 @@ use gatehouse_judge::verdict_of;
 use std::path::Path;
 use std::sync::Arc;
 
-fn page_of(bug: Bug, plan: &Arc<Plan>) -> (String, crate::run::Run) {
-    let options = Options {
+fn page_of(bug: Bug, plan: &Arc<Plan>) -> (String, crate::run::FinishedRun) {
+    let options = RunOptions {
         bug: Some(bug),
-        ..Options::default()
+        ..RunOptions::default()
     };
     let run = run(plan, 1, &options);
     let again = ["cargo run -- replay x".to_owned()];
@@ -20,7 +20,7 @@ fn page_of(bug: Bug, plan: &Arc<Plan>) -> (String, crate::run::Run) {
 }
 
 #[test]
-fn page_is_self_contained_and_embeds_the_run_data() {
+fn html_report_is_self_contained_and_embeds_the_run_data() {
     let scenario = scenarios::named("login-vs-change-password").unwrap();
     let (page, run) = page_of(Bug::AuthnChangepwToctouA, &scenario.plan);
     assert!(!page.contains(DATA_PLACEHOLDER));
@@ -48,7 +48,7 @@ fn page_is_self_contained_and_embeds_the_run_data() {
 }
 
 #[test]
-fn page_is_built_for_history_without_messages() {
+fn html_report_is_built_for_a_history_without_raft_messages() {
     let bytes = include_bytes!("../../judge/src/history_file/testdata/short.jsonl");
     let read = load_history_from(Path::new("old"), bytes.as_slice(), &|_| None);
     let history = read.unwrap();
@@ -72,7 +72,7 @@ steps = [{ do = "put", key = "</script><b>", value = "1" }]
 }
 
 #[test]
-fn key_events_include_the_cause_of_the_failure() {
+fn report_summary_includes_the_event_that_caused_the_failure() {
     for (scenario, bug, cause) in [
         // In the first two cases, the cause occurs while the failing call is in flight.
         (

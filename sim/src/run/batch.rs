@@ -1,7 +1,7 @@
 //! Executes a batch of runs in parallel and delivers the results in the requested order. Each run has its own thread,
 //! so the degree of parallelism affects only the elapsed time, never a result.
 
-use crate::run::{Options, Run, run};
+use crate::run::{FinishedRun, RunOptions, run};
 use gatehouse_clients::plan::Plan;
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
@@ -16,12 +16,12 @@ pub struct RunSpec {
     /// Seed from which all random choices of the run are derived.
     pub seed: u64,
     /// Planted bug, logging and checks for the run.
-    pub options: Options,
+    pub options: RunOptions,
 }
 
 /// Executes the runs in `work`, with up to `jobs` of them in parallel. Calls `each` with every result, in the order of
 /// `work`, and stops when `each` returns `Break`.
-pub fn run_all(work: &[RunSpec], jobs: usize, each: impl FnMut(Run) -> ControlFlow<()>) {
+pub fn run_all(work: &[RunSpec], jobs: usize, each: impl FnMut(FinishedRun) -> ControlFlow<()>) {
     run_each(work.len(), |number| work[number].clone(), jobs, each);
 }
 
@@ -30,7 +30,7 @@ pub fn run_each(
     count: usize,
     work: impl Fn(usize) -> RunSpec + Sync,
     jobs: usize,
-    mut each: impl FnMut(Run) -> ControlFlow<()>,
+    mut each: impl FnMut(FinishedRun) -> ControlFlow<()>,
 ) {
     let next = AtomicUsize::new(0);
     let stop = AtomicBool::new(false);

@@ -1,13 +1,13 @@
 //! State shared by the clients and faults of one run: the plan, the cluster, the history recorder and the progress of
 //! labelled steps.
 
-use crate::run::cluster::{Cluster, connect};
+use crate::run::cluster::{SimulatedCluster, connect};
 use crate::run::credentials::{jwt, password, tls};
-use crate::run::recorder::{self, Recorder};
+use crate::run::recorder::{self, HistoryRecorder};
 use gatehouse::platform::Channel;
 use gatehouse_clients::calls::RecordingClient;
 use gatehouse_clients::environment::ClientEnvironment;
-use gatehouse_clients::labels::Labels;
+use gatehouse_clients::labels::StepLabels;
 use gatehouse_clients::plan::{ExternalJwt, MemberRole, MemberSelector, Plan};
 use gatehouse_clients::rng::Rng;
 use gatehouse_judge::record::{AuthStatus, Op, Signed, What};
@@ -20,25 +20,25 @@ pub(crate) struct RunContext {
     /// Seed for every random choice that the plan leaves open.
     pub(crate) seed: u64,
     /// Simulated members and the network that connects them to each other and to the clients.
-    pub(crate) cluster: Cluster,
+    pub(crate) cluster: SimulatedCluster,
     /// Recorder of the run's history.
-    pub(crate) recorder: Recorder,
+    pub(crate) recorder: HistoryRecorder,
     /// Progress of the plan steps that have a `label`. Other steps and faults can wait for such a step by its label.
-    pub(crate) labels: Labels,
+    pub(crate) labels: StepLabels,
 }
 
 impl RunContext {
     /// Creates a client called `name`. If the cluster uses TLS, the client's certificate has `user` as its CN.
-    pub(crate) fn caller(
+    pub(crate) fn new_client(
         self: &Arc<Self>,
         name: impl Into<String>,
         user: Option<&str>,
     ) -> RecordingClient {
-        RecordingClient::new(&self.site(), name, user)
+        RecordingClient::new(&self.client_environment(), name, user)
     }
 
     /// Returns this run as the [`ClientEnvironment`] trait object that clients use.
-    pub(crate) fn site(self: &Arc<Self>) -> Arc<dyn ClientEnvironment> {
+    pub(crate) fn client_environment(self: &Arc<Self>) -> Arc<dyn ClientEnvironment> {
         Arc::clone(self) as Arc<dyn ClientEnvironment>
     }
 
@@ -103,7 +103,7 @@ impl ClientEnvironment for RunContext {
         self.seed
     }
 
-    fn labels(&self) -> &Labels {
+    fn labels(&self) -> &StepLabels {
         &self.labels
     }
 

@@ -1,11 +1,11 @@
 //! Injects the plan's delays at the server's delay windows, which are named points between two steps of the server. It
 //! also counts how often each window is reached, and reports the counts as coverage of the run.
 
-use crate::run::recorder::Recorder;
+use crate::run::recorder::HistoryRecorder;
 use gatehouse::window::{DelayWindow, set_delay_fn};
 use gatehouse_clients::plan::Plan;
 use gatehouse_clients::rng::{Rng, RngPurpose};
-use gatehouse_judge::marks::Marks;
+use gatehouse_judge::marks::CoverageCounts;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::time::{Instant, sleep_until};
@@ -29,7 +29,7 @@ struct DelayWindowStats {
 
 impl DelayWindowTracker {
     /// Makes the simulation on the current thread inject the delays that the plan sets for the server's delay windows.
-    pub(crate) fn install(plan: &Plan, seed: u64, recorder: Recorder) -> DelayWindowTracker {
+    pub(crate) fn install(plan: &Plan, seed: u64, recorder: HistoryRecorder) -> DelayWindowTracker {
         let tracker = DelayWindowTracker(Arc::default());
         let counter = tracker.clone();
         let mut rng = Rng::new(seed, RngPurpose::Windows);
@@ -92,7 +92,7 @@ impl DelayWindowTracker {
     }
 
     /// Returns how often each delay window has been reached so far, keyed by the window's name.
-    pub(crate) fn marks(&self) -> Marks {
+    pub(crate) fn hit_counts(&self) -> CoverageCounts {
         let counts = self.stats().counts;
         DelayWindow::ALL
             .iter()

@@ -3,7 +3,7 @@
 //! response.
 
 use gatehouse_clients::plan::{Plan, RunExpectations};
-use gatehouse_judge::marks::Marks;
+use gatehouse_judge::marks::CoverageCounts;
 use gatehouse_judge::record::{History, Op, Outcome, What};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -66,7 +66,11 @@ impl OutcomeCounts {
 
     /// Returns a message that lists every outcome count and coverage point (`marks`) that is below its minimum in
     /// `expect`. Returns `None` if all minimums were reached.
-    pub(crate) fn shortfall(&self, expect: &RunExpectations, marks: &Marks) -> Option<String> {
+    pub(crate) fn shortfall(
+        &self,
+        expect: &RunExpectations,
+        marks: &CoverageCounts,
+    ) -> Option<String> {
         let counts = [
             ("successful logins", self.logins_ok, expect.logins_ok),
             (
@@ -230,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn gap_spans_from_first_failed_call_to_next_definite_response() {
+    fn client_wait_is_measured_from_first_failed_call_to_next_definite_response() {
         let rows = [
             (vec![(0, 5, ok()), (100, 110, ok())], (2, 10)),
             (
@@ -265,7 +269,7 @@ mod tests {
     }
 
     #[test]
-    fn shortfall_lists_every_count_below_its_minimum() {
+    fn coverage_message_lists_every_count_below_its_expected_minimum() {
         let history = history(&[
             (0, 1, ok()),
             (2, 3, ok()),
@@ -287,11 +291,11 @@ mod tests {
             denied: 1,
             ..RunExpectations::default()
         };
-        assert_eq!(counts.shortfall(&expect, &Marks::new()), None);
+        assert_eq!(counts.shortfall(&expect, &CoverageCounts::new()), None);
         expect.allowed = 3;
         expect.marks.insert("commit-to-publish".into(), 1);
         assert_eq!(
-            counts.shortfall(&expect, &Marks::new()).unwrap(),
+            counts.shortfall(&expect, &CoverageCounts::new()).unwrap(),
             "the run did not reach the coverage that the plan expects (allowed key-value calls: 2, \
              expected at least 3; commit-to-publish: 0, expected at least 1)"
         );

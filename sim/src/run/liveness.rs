@@ -12,9 +12,9 @@
 use crate::run::cluster::client_keepalive;
 use crate::run::context::RunContext;
 use gatehouse::pb::etcdserverpb::HashKvResponse;
-use gatehouse_clients::calls::{Call, CompletedCall, RecordingClient, code_name};
+use gatehouse_clients::calls::{CallParams, CompletedCall, RecordingClient, code_name};
 use gatehouse_clients::plan::{ExternalJwt, JwtConfig, LivenessCheck, Plan, SimpleTokenConfig};
-use gatehouse_clients::token::Token;
+use gatehouse_clients::token::ClientToken;
 use gatehouse_judge::record::{Op, Outcome, What};
 use gatehouse_judge::words;
 use std::collections::BTreeMap;
@@ -177,13 +177,13 @@ impl LivenessClient {
             context: Arc::clone(context),
             member,
             user: context.plan.liveness.clone(),
-            caller: context.caller(format!("liveness-{member}"), None),
+            caller: context.new_client(format!("liveness-{member}"), None),
             healed_at,
             limits: LivenessLimits::of(&context.plan),
         }
     }
 
-    async fn log_in_and_write(mut self) -> Result<Option<Token>, LivenessFailure> {
+    async fn log_in_and_write(mut self) -> Result<Option<ClientToken>, LivenessFailure> {
         let key = match &self.user {
             None => "liveness".to_owned(),
             Some(user) => user.key.clone(),
@@ -241,10 +241,10 @@ impl LivenessClient {
     async fn call_with_retries(
         &mut self,
         op: &Op,
-        token: Option<&Token>,
+        token: Option<&ClientToken>,
     ) -> Result<Option<CompletedCall>, LivenessFailure> {
         while self.context.cluster.must_serve(self.member) {
-            let call = Call {
+            let call = CallParams {
                 member: self.member,
                 op,
                 token,
@@ -306,7 +306,10 @@ impl LivenessClient {
 /// The members need not be at that index at the same time. The cluster proposes entries of its own (token refreshes and
 /// expiries), so the index may advance before the last member is queried. All members are queried concurrently, because
 /// each query uses a token and so causes another refresh entry.
-async fn record_hashes(context: &Arc<RunContext>, mut token: Option<Token>) -> Result<(), String> {
+async fn record_hashes(
+    context: &Arc<RunContext>,
+    mut token: Option<ClientToken>,
+) -> Result<(), String> {
     let mut hashes_by_index: BTreeMap<u64, BTreeMap<u64, HashKvResponse>> = BTreeMap::new();
     let (start, limits) = (Instant::now(), LivenessLimits::of(&context.plan));
     // Last time at which all members responded.
@@ -392,7 +395,7 @@ async fn await_learners(context: &RunContext, index: u64, limit: Duration) -> Re
 }
 
 fn hash_client(context: &Arc<RunContext>) -> RecordingClient {
-    context.caller("liveness", None)
+    context.new_client("liveness", None)
 }
 
 type HashResponse = (u64, RecordingClient, Result<HashKvResponse, Status>);
@@ -400,7 +403,7 @@ type HashResponse = (u64, RecordingClient, Result<HashKvResponse, Status>);
 /// Spawns one task per member that requests the hashes of that member's state. Each task uses its own connections.
 fn request_hashes(
     callers: impl Iterator<Item = (u64, RecordingClient)>,
-    token: Option<&Token>,
+    token: Option<&ClientToken>,
     timeout: Duration,
 ) -> Vec<JoinHandle<HashResponse>> {
     let tasks = callers.map(|(member, mut caller)| {
@@ -413,14 +416,18 @@ fn request_hashes(
     tasks.collect()
 }
 
-async fn log_in(context: &Arc<RunContext>, member: u64, user: &LivenessCheck) -> Option<Token> {
+async fn log_in(
+    context: &Arc<RunContext>,
+    member: u64,
+    user: &LivenessCheck,
+) -> Option<ClientToken> {
     let uses_jwt = context.plan.cluster.signed_tokens.is_some();
     let op = if uses_jwt {
         Op::AuthStatus {}
     } else {
         login_op(user)
     };
-    let call = Call {
+    let call = CallParams {
         member,
         op: &op,
         token: None,

@@ -12,9 +12,9 @@ use tracing_subscriber::fmt::time::FormatTime;
 use tracing_subscriber::layer::SubscriberExt as _;
 
 /// Log timestamp formatter that prints the virtual time since the start of the run.
-struct VirtualTime;
+struct VirtualTimeFormatter;
 
-impl FormatTime for VirtualTime {
+impl FormatTime for VirtualTimeFormatter {
     fn format_time(&self, writer: &mut Writer<'_>) -> fmt::Result {
         match TimeHandle::try_current() {
             Some(time) => write!(writer, "[{:>12.6}]", time.elapsed().as_secs_f64()),
@@ -42,13 +42,13 @@ fn targets(directives: &str) -> Result<Targets, String> {
 /// Call this outside the simulation thread. Creating the subscriber creates hash tables. On the simulation thread, that
 /// would change the random seeds of the hash tables created later, and so affect the run.
 pub fn to_stderr(directives: &str) -> Dispatch {
-    to(directives, || LossyWriter(std::io::stderr()))
+    to(directives, || ErrorIgnoringWriter(std::io::stderr()))
 }
 
 /// Writer that ignores I/O errors, so that a closed log pipe cannot affect a run.
-struct LossyWriter<W>(W);
+struct ErrorIgnoringWriter<W>(W);
 
-impl<W: Write> Write for LossyWriter<W> {
+impl<W: Write> Write for ErrorIgnoringWriter<W> {
     fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
         let _ = self.0.write_all(bytes);
         Ok(bytes.len())
@@ -66,7 +66,7 @@ where
     W: for<'w> MakeWriter<'w> + Send + Sync + 'static,
 {
     let lines = tracing_subscriber::fmt::layer()
-        .with_timer(VirtualTime)
+        .with_timer(VirtualTimeFormatter)
         .with_ansi(false)
         .with_writer(writer);
     // Invalid directives, which `check` rejects, disable all output.

@@ -20,23 +20,23 @@ mod recorder;
 pub use batch::{RunSpec, run_all, run_each};
 pub use credentials::password::PASSWORD_MARKER;
 
-use cluster::{Cluster, latency_range};
+use cluster::{SimulatedCluster, latency_range};
 use context::RunContext;
 use delay_windows::DelayWindowTracker;
 use expectations::{OutcomeCounts, longest_gap};
 use gatehouse::planted::{Bug, plant};
 use gatehouse_clients::client::{self, SetupFailure};
-use gatehouse_clients::labels::Labels;
+use gatehouse_clients::labels::StepLabels;
 use gatehouse_clients::plan::Plan;
 use gatehouse_judge::Staleness;
 use gatehouse_judge::marks;
-use gatehouse_judge::marks::Marks;
+use gatehouse_judge::marks::CoverageCounts;
 use gatehouse_judge::record::{Header, History, What};
 use gatehouse_judge::verdict::{Verdict, VerdictKind};
 use gatehouse_judge::{Judgement, assess, assess_briefly};
 use gatehouse_madsim::syscall_shim;
 use log_lines::{DEADLOCK_PANIC, TIME_LIMIT_PANIC};
-use recorder::{EVENTS_MAX, RecordedRun, Recorder, StopReason};
+use recorder::{EVENTS_MAX, HistoryRecorder, MemberStopReason, RecordedRun};
 use std::any::Any;
 use std::sync::Arc;
 use std::thread;
@@ -54,7 +54,7 @@ const CHECKER_STACK: usize = 64 << 20;
 /// Settings of a simulation run other than its plan and seed. Only `bug` may change what happens in the run, and thus
 /// its trace hash.
 #[derive(Clone, Default)]
-pub struct Options {
+pub struct RunOptions {
     /// Planted bug to enable. With `None`, the plan's own bug is used, if it has one.
     pub bug: Option<Bug>,
     /// Whether to ignore the expectations written in the scenario and check only the properties that apply to every
@@ -76,7 +76,7 @@ pub const COMMIT: Option<&str> = option_env!("GATEHOUSE_COMMIT");
 
 /// Result of a finished run, with its verdict and history.
 #[derive(Clone, Debug)]
-pub struct Run {
+pub struct FinishedRun {
     /// Name of the plan.
     pub scenario: String,
     /// Seed from which all random choices of the run were derived.
@@ -97,14 +97,14 @@ pub struct Run {
     pub trace: Vec<String>,
     /// Coverage counters of the run: how often the server reached each delay window, and how often each coverage point
     /// (a rare situation listed in [`marks`]) occurred.
-    pub marks: Marks,
+    pub marks: CoverageCounts,
     /// Measurement of how long serializable reads were still allowed after the caller's access had been revoked.
     pub staleness: Staleness,
     /// History of the run, as read by the checker.
     pub history: History,
 }
 
-impl Run {
+impl FinishedRun {
     /// Whether a planted bug was enabled and detected as a property violation. A panic or a lack of progress does not
     /// count.
     pub fn found_bug(&self) -> bool {
@@ -123,13 +123,13 @@ const SCENARIO: &str = "scenario";
 const COVERAGE: &str = "coverage";
 
 /// Results of the setup and the liveness check of a simulation that ran to completion.
-struct PhaseResults {
+struct SetupAndLivenessResults {
     setup: Result<(), SetupFailure>,
     liveness: Result<(), liveness::LivenessFailure>,
 }
 
 /// Simulates `plan` with `seed`, checks the history, and returns the result.
-pub fn run(plan: &Arc<Plan>, seed: u64, options: &Options) -> Run {
+pub fn run(plan: &Arc<Plan>, seed: u64, options: &RunOptions) -> FinishedRun {
     syscall_shim::install();
     let start = Instant::now();
     let plan_bug = || {
@@ -138,7 +138,7 @@ pub fn run(plan: &Arc<Plan>, seed: u64, options: &Options) -> Run {
             .and_then(|slug| Bug::named(slug).first().copied())
     };
     let bug = options.bug.or_else(plan_bug);
-    let recorder = Recorder::default();
+    let recorder = HistoryRecorder::default();
     if options.keep_trace {
         recorder.keep_trace();
     }
@@ -172,7 +172,7 @@ pub fn run(plan: &Arc<Plan>, seed: u64, options: &Options) -> Run {
             .or_else(|| unmet_run_expectation(plan, options, &history, &marks))
             .unwrap_or(checker_verdict),
     };
-    Run {
+    FinishedRun {
         scenario: plan.name.clone(),
         seed,
         bug: bug.map(Bug::slug),
@@ -195,8 +195,8 @@ fn simulate(
     seed: u64,
     bug: Option<Bug>,
     log: Option<Dispatch>,
-    recorder: &Recorder,
-) -> (thread::Result<PhaseResults>, Marks) {
+    recorder: &HistoryRecorder,
+) -> (thread::Result<SetupAndLivenessResults>, CoverageCounts) {
     let (tracker_sender, marks) = std::sync::mpsc::channel();
     let (plan, recorder) = (Arc::clone(plan), recorder.clone());
     let simulation = move || {
@@ -230,7 +230,7 @@ fn simulate(
     };
     let marks = marks
         .try_recv()
-        .map(|tracker| tracker.marks())
+        .map(|tracker| tracker.hit_counts())
         .unwrap_or_default();
     (phase_results, marks)
 }
@@ -238,18 +238,20 @@ fn simulate(
 async fn run_phases(
     plan: Arc<Plan>,
     seed: u64,
-    recorder: Recorder,
+    recorder: HistoryRecorder,
     tracker: DelayWindowTracker,
-) -> PhaseResults {
+) -> SetupAndLivenessResults {
     let context = Arc::new(RunContext {
-        cluster: Cluster::boot(&plan, seed, &recorder),
-        labels: Labels::new(&plan),
+        cluster: SimulatedCluster::boot(&plan, seed, &recorder),
+        labels: StepLabels::new(&plan),
         plan,
         seed,
         recorder,
     });
     let clients = context.cluster.clients().clone();
-    let setup = clients.spawn(client::set_up(context.site())).await;
+    let setup = clients
+        .spawn(client::set_up(context.client_environment()))
+        .await;
     let setup = setup.unwrap_or_else(|error| Err(SetupFailure::Stuck(error.to_string())));
     if setup.is_ok() {
         run_safety_phase(&context).await;
@@ -267,7 +269,7 @@ async fn run_phases(
         .add_to_trace(&context.cluster.io_counters());
     context.recorder.add_to_trace(&[madsim::rand::random()]);
     context.cluster.shut_down().await;
-    PhaseResults { setup, liveness }
+    SetupAndLivenessResults { setup, liveness }
 }
 
 /// Runs the first phase of a run, in which clients make calls while faults are injected. Returns when every client has
@@ -283,7 +285,12 @@ async fn run_safety_phase(context: &Arc<RunContext>) {
     let clients: Vec<_> = (1..)
         .zip(named)
         .map(|(number, (planned, name))| {
-            machine.spawn(client::run(context.site(), planned, name, number))
+            machine.spawn(client::run(
+                context.client_environment(),
+                planned,
+                name,
+                number,
+            ))
         })
         .collect();
     for client in clients {
@@ -299,7 +306,7 @@ async fn run_safety_phase(context: &Arc<RunContext>) {
 /// progress. The scenario's own expectations are not considered.
 fn simulator_failure(
     plan: &Plan,
-    phase_results: &thread::Result<PhaseResults>,
+    phase_results: &thread::Result<SetupAndLivenessResults>,
     record: &RecordedRun,
 ) -> Option<Verdict> {
     let phase_results = match phase_results {
@@ -318,8 +325,10 @@ fn simulator_failure(
         return Some(match stop {
             // The disk suffered nothing but delays and power losses, so an inconsistent store is a durability
             // violation.
-            StopReason::Store => failure_verdict(VerdictKind::Violation, DURABILITY, sentence),
-            StopReason::Disk | StopReason::Other => {
+            MemberStopReason::Store => {
+                failure_verdict(VerdictKind::Violation, DURABILITY, sentence)
+            }
+            MemberStopReason::Disk | MemberStopReason::Other => {
                 failure_verdict(VerdictKind::Stuck, PROGRESS, sentence)
             }
         });
@@ -380,7 +389,7 @@ fn no_progress_verdict(plan: &Plan, sentence: String) -> Verdict {
 }
 
 /// Returns a violation for the first response that differs from the `expect` field of the plan step that made the call.
-fn unmet_step_expectation(options: &Options, record: &RecordedRun) -> Option<Verdict> {
+fn unmet_step_expectation(options: &RunOptions, record: &RecordedRun) -> Option<Verdict> {
     match record.unmet_expectations.first() {
         Some((call, sentence)) if !options.general => Some(Verdict {
             calls: vec![*call],
@@ -418,9 +427,9 @@ fn panic_verdict(plan: &Plan, payload: &(dyn Any + Send)) -> Verdict {
 /// not met.
 fn unmet_run_expectation(
     plan: &Plan,
-    options: &Options,
+    options: &RunOptions,
     history: &History,
-    marks: &Marks,
+    marks: &CoverageCounts,
 ) -> Option<Verdict> {
     if let Some(max_gap_ms) = plan.expect.max_gap_ms.filter(|_| !options.general)
         && let Some(gap) = longest_gap(plan, history)

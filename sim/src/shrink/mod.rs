@@ -14,7 +14,7 @@ mod simplification;
 #[cfg(test)]
 mod tests;
 
-use crate::run::{self, Options, Run, RunSpec, run_each};
+use crate::run::{self, FinishedRun, RunOptions, RunSpec, run_each};
 use gatehouse_clients::plan::{Plan, RunExpectations};
 use gatehouse_judge::verdict::VerdictKind;
 use signature::FailureSignature;
@@ -36,14 +36,14 @@ pub struct MinimisedPlan {
     /// Minimised plan, including the failing seed and the planted bug, if one was enabled.
     pub plan: Plan,
     /// Failing run of the minimised plan.
-    pub run: Run,
+    pub run: FinishedRun,
     /// Number of candidate runs made during minimisation.
     pub runs: u64,
 }
 
 /// Whether `run` has a failure that minimisation can preserve: a violation, a stuck cluster or a failure of the checker
 /// itself. Insufficient coverage does not qualify, since a smaller plan only covers less.
-pub fn can_shrink(run: &Run) -> bool {
+pub fn can_shrink(run: &FinishedRun) -> bool {
     match run.verdict.kind {
         VerdictKind::Violation | VerdictKind::Stuck => true,
         VerdictKind::Undecided => run.verdict.property.as_deref() == Some("judge"),
@@ -64,8 +64,8 @@ pub fn after(limit: Duration) -> impl Fn() -> bool {
 /// nondeterminism, and no minimised plan could be trusted.
 pub fn shrink(
     plan: &Plan,
-    run: Run,
-    options: &Options,
+    run: FinishedRun,
+    options: &RunOptions,
     jobs: usize,
     is_out_of_time: &dyn Fn() -> bool,
 ) -> Option<MinimisedPlan> {
@@ -91,7 +91,7 @@ pub fn shrink(
         minimiser.use_brief_check_if_sufficient();
     }
     for seeds in SEEDS_PER_PHASE {
-        while minimiser.round(seeds) {}
+        while minimiser.try_all_reductions(seeds) {}
     }
     let PlanMinimiser {
         plan, run, runs, ..
@@ -105,10 +105,10 @@ struct PlanMinimiser<'s> {
     /// Smallest failing plan found so far.
     plan: Plan,
     /// Failing run of `plan`.
-    run: Run,
+    run: FinishedRun,
     /// Identifying features of the original failure. A smaller plan is accepted only if it fails with the same ones.
     signature: FailureSignature,
-    options: Options,
+    options: RunOptions,
     jobs: usize,
     /// Returns `true` when the time limit is reached. Called after each run.
     is_out_of_time: &'s dyn Fn() -> bool,
@@ -118,7 +118,7 @@ struct PlanMinimiser<'s> {
 impl PlanMinimiser<'_> {
     /// Switches to the faster check that skips the linearizability search, if that check still detects the failure.
     fn use_brief_check_if_sufficient(&mut self) {
-        let brief = Options {
+        let brief = RunOptions {
             brief: true,
             ..self.options.clone()
         };
@@ -130,24 +130,29 @@ impl PlanMinimiser<'_> {
 
     /// Tries every removal and simplification on the plan, running each candidate with `seeds` seeds. Returns `true` if
     /// the plan got smaller and there is time left.
-    fn round(&mut self, seeds: u64) -> bool {
+    fn try_all_reductions(&mut self, seeds: u64) -> bool {
         let mut progressed = false;
         for section in removal::SECTIONS {
             let mut size = section.len(&self.plan);
             while size > 0 {
-                progressed |= self.pass(seeds, |plan| section.without_each_chunk(plan, size));
+                progressed |= self
+                    .adopt_failing_candidates(seeds, |plan| section.without_each_chunk(plan, size));
                 size /= 2;
             }
         }
         for simplifier in simplification::SIMPLIFIERS {
-            progressed |= self.pass(seeds, simplifier);
+            progressed |= self.adopt_failing_candidates(seeds, simplifier);
         }
         progressed && !(self.is_out_of_time)()
     }
 
     /// Calls `candidates` to derive smaller plans from the current plan, and adopts the next one that still fails.
     /// Repeats this until no candidate is left. Returns whether any candidate was adopted.
-    fn pass(&mut self, seeds: u64, candidates: impl Fn(&Plan) -> Vec<Plan>) -> bool {
+    fn adopt_failing_candidates(
+        &mut self,
+        seeds: u64,
+        candidates: impl Fn(&Plan) -> Vec<Plan>,
+    ) -> bool {
         let mut from = 0;
         let mut progressed = false;
         // Continue at the same index: after a removal, the next candidate has moved into that position.
@@ -200,7 +205,7 @@ impl PlanMinimiser<'_> {
 
     /// Whether `run` fails in the same way as the original run: with the same verdict kind, property and kind of call
     /// or message.
-    fn has_same_failure(&self, run: &Run) -> bool {
+    fn has_same_failure(&self, run: &FinishedRun) -> bool {
         FailureSignature::of(run) == self.signature
     }
 }

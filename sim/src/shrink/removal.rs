@@ -1,7 +1,7 @@
 //! Removes ranges of elements from the lists in a plan. References to removed steps are removed too, so that the plan
 //! stays valid.
 
-use gatehouse_clients::plan::{Plan, Step};
+use gatehouse_clients::plan::{Plan, PlanStep};
 use std::collections::BTreeSet;
 use std::ops::Range;
 
@@ -91,7 +91,7 @@ fn remove_dangling_references(plan: &mut Plan) {
             client
                 .steps
                 .retain(|step| !is_dangling(&step.when.use_token_of));
-            for Step { when, .. } in &mut client.steps {
+            for PlanStep { when, .. } in &mut client.steps {
                 for wait in [&mut when.wait_for, &mut when.wait_for_start] {
                     if is_dangling(wait) {
                         *wait = None;

@@ -1,7 +1,7 @@
 //! The signature of a failure: the features that must stay the same while a plan is minimised. Comparing only the
 //! violated property is not enough, because a smaller plan may violate the same property through a different bug.
 
-use crate::run::Run;
+use crate::run::FinishedRun;
 use gatehouse_judge::record::{Outcome, What};
 use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_judge::words;
@@ -23,7 +23,7 @@ enum FailureSubject {
 }
 
 impl FailureSignature {
-    pub(super) fn of(run: &Run) -> FailureSignature {
+    pub(super) fn of(run: &FinishedRun) -> FailureSignature {
         let verdict = &run.verdict;
         let subject = verdict
             .calls
@@ -40,7 +40,7 @@ impl FailureSignature {
 
 /// Returns the operation name and error message of the call with this number, or `None` if the history has no such
 /// call.
-fn call_subject(run: &Run, number: u64) -> Option<FailureSubject> {
+fn call_subject(run: &FinishedRun, number: u64) -> Option<FailureSubject> {
     let (mut kind, mut error) = (None, None);
     for event in &run.history.events {
         match &event.what {

@@ -2,15 +2,15 @@
 //! settings.
 
 use gatehouse_clients::plan::{
-    Client, Cluster, Fault, Network, Plan, SimpleTokenConfig, Span, Step,
+    ClientSpec, ClusterSpec, Fault, NetworkSpec, Plan, PlanStep, RandomRange, SimpleTokenConfig,
 };
 use gatehouse_judge::record::Op;
 
 /// Function that returns candidate plans, each of which differs from the given plan by one simplification.
-type Simplifier = fn(&Plan) -> Vec<Plan>;
+type PlanSimplifier = fn(&Plan) -> Vec<Plan>;
 
 /// All functions that simplify a plan, in the order in which the minimiser tries them.
-pub(super) const SIMPLIFIERS: [Simplifier; 5] = [
+pub(super) const SIMPLIFIERS: [PlanSimplifier; 5] = [
     simplify_settings,
     halve_all_times,
     simplify_clients,
@@ -29,17 +29,17 @@ fn with_each_change(plan: &Plan, changes: &[&dyn Fn(&mut Plan)]) -> Vec<Plan> {
 }
 
 fn simplify_settings(plan: &Plan) -> Vec<Plan> {
-    let defaults = Cluster::default();
+    let defaults = ClusterSpec::default();
     with_each_change(
         plan,
         &[
             &|plan| {
-                plan.cluster = Cluster {
+                plan.cluster = ClusterSpec {
                     members: plan.cluster.members,
                     spares: plan.cluster.spares,
-                    ..Cluster::default()
+                    ..ClusterSpec::default()
                 };
-                plan.network = Network::default();
+                plan.network = NetworkSpec::default();
                 plan.tokens = SimpleTokenConfig::default();
             },
             &|plan| plan.cluster.members = 1,
@@ -60,7 +60,7 @@ fn simplify_settings(plan: &Plan) -> Vec<Plan> {
             &|plan| plan.cluster.row_us = None,
             &|plan| plan.network.bandwidth_kbit = None,
             &|plan| plan.network.loss = 0.0,
-            &|plan| plan.network = Network::default(),
+            &|plan| plan.network = NetworkSpec::default(),
         ],
     )
 }
@@ -80,8 +80,8 @@ fn halve_all_times(plan: &Plan) -> Vec<Plan> {
     with_each_change(plan, &[&halve_all])
 }
 
-fn half(span: Span) -> Span {
-    Span {
+fn half(span: RandomRange) -> RandomRange {
+    RandomRange {
         low: span.low / 2,
         high: span.high / 2,
     }
@@ -90,7 +90,7 @@ fn half(span: Span) -> Span {
 fn simplify_clients(plan: &Plan) -> Vec<Plan> {
     let mut plans = Vec::new();
     for at in 0..plan.clients.len() {
-        let with_change = |change: &dyn Fn(&mut Client)| {
+        let with_change = |change: &dyn Fn(&mut ClientSpec)| {
             let mut plan = plan.clone();
             change(&mut plan.clients[at]);
             plan
@@ -108,7 +108,7 @@ fn simplify_steps(plan: &Plan) -> Vec<Plan> {
     for (client, at) in (0..plan.clients.len())
         .flat_map(|c| (0..plan.clients[c].steps.len()).map(move |at| (c, at)))
     {
-        let with_change = |change: &dyn Fn(&mut Step)| {
+        let with_change = |change: &dyn Fn(&mut PlanStep)| {
             let mut plan = plan.clone();
             change(&mut plan.clients[client].steps[at]);
             plan
@@ -197,7 +197,9 @@ fn simplify_faults(plan: &Plan) -> Vec<Plan> {
             change(&mut plan.faults[at]);
             plan
         };
-        plans.push(with_change(&|fault| fault.when.at_ms = Span::default()));
+        plans.push(with_change(&|fault| {
+            fault.when.at_ms = RandomRange::default()
+        }));
         plans.push(with_change(&|fault| {
             fault.when.at_ms = half(fault.when.at_ms)
         }));

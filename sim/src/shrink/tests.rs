@@ -44,9 +44,9 @@ for_ms = 200
 fn minimisation_removes_steps_and_faults_unrelated_to_the_failure() {
     let plan: Plan = toml::from_str(PLAN).unwrap();
     plan.check().unwrap();
-    let options = Options {
+    let options = RunOptions {
         bug: Some(Bug::NestedTxnUncheckedA),
-        ..Options::default()
+        ..RunOptions::default()
     };
     let first = crate::run::run(&Arc::new(plan.clone()), 1, &options);
     assert!(can_shrink(&first), "{}", first.verdict.sentence);
@@ -75,16 +75,16 @@ fn minimisation_removes_steps_and_faults_unrelated_to_the_failure() {
     // The plan is self-contained: after a round trip through TOML, it reproduces the same run.
     let again: Plan = toml::from_str(&gatehouse_clients::plan::text(&plan)).unwrap();
     assert_eq!(again, plan);
-    let again = crate::run::run(&Arc::new(again), run.seed, &Options::default());
+    let again = crate::run::run(&Arc::new(again), run.seed, &RunOptions::default());
     assert_eq!(again.trace_hash, run.trace_hash);
 }
 
 #[test]
 fn minimisation_returns_the_smallest_plan_so_far_when_time_runs_out() {
     let plan: Plan = toml::from_str(PLAN).unwrap();
-    let options = Options {
+    let options = RunOptions {
         bug: Some(Bug::NestedTxnUncheckedA),
-        ..Options::default()
+        ..RunOptions::default()
     };
     let first = crate::run::run(&Arc::new(plan.clone()), 1, &options);
     for (max_polls, is_smaller) in [(0, false), (12, true)] {
@@ -103,7 +103,7 @@ fn minimisation_returns_the_smallest_plan_so_far_when_time_runs_out() {
 #[test]
 fn minimisation_returns_none_if_the_failure_is_not_reproducible() {
     let plan: Plan = toml::from_str(PLAN).unwrap();
-    let options = Options::default();
+    let options = RunOptions::default();
     let mut run = crate::run::run(&Arc::new(plan.clone()), 1, &options);
     assert_eq!(run.verdict.kind, VerdictKind::Ok, "{:?}", run.verdict);
     run.verdict.kind = VerdictKind::Violation;
@@ -113,7 +113,7 @@ fn minimisation_returns_none_if_the_failure_is_not_reproducible() {
 /// With the planted bug, a user can still write and delete after the user's role is deleted. These are two different
 /// failures of the same property.
 #[test]
-fn minimisation_does_not_switch_to_another_failure_of_the_same_property() {
+fn minimisation_does_not_switch_to_a_different_violation_of_same_property() {
     let text = r#"
 version = 1
 name = "two-ways"
@@ -145,9 +145,9 @@ steps = [
 ]
 "#;
     let plan: Plan = toml::from_str(text).unwrap();
-    let options = Options {
+    let options = RunOptions {
         bug: Some(Bug::RoleDeleteKeepsCache),
-        ..Options::default()
+        ..RunOptions::default()
     };
     let first = crate::run::run(&Arc::new(plan.clone()), 1, &options);
     let signature = FailureSignature::of(&first);

@@ -4,7 +4,7 @@ use super::{SINGLE, assert_rejected, command, json_lines, simulate, stderr, stdo
 use std::path::Path;
 
 #[test]
-fn generated_plans_have_the_same_hash_when_sharded_replayed_or_rerun() {
+fn generated_plan_has_same_trace_hash_when_sharded_replayed_or_rerun() {
     let report = tempfile::tempdir().unwrap();
     let fuzz = "fuzz --seeds 1..3 --profile disk --format json";
     let fuzz: Vec<&str> = fuzz.split(' ').collect();
@@ -57,7 +57,7 @@ const V2_ANOMALIES: [&str; 7] = [
 ];
 
 #[test]
-fn fuzzing_finds_every_v2_anomaly_when_members_check_auth_locally() {
+fn fuzzing_finds_all_known_v2_api_anomalies_if_auth_is_checked_locally() {
     let report = tempfile::tempdir().unwrap();
     let mut missing = V2_ANOMALIES.to_vec();
     for first in (1..500).step_by(20) {
@@ -166,7 +166,7 @@ fn fuzz_resumes_from_a_truncated_results_file() {
 }
 
 #[test]
-fn second_fuzz_session_on_a_locked_results_file_exits_2() {
+fn second_fuzz_process_on_a_locked_results_file_exits_2() {
     let report = tempfile::tempdir().unwrap();
     let results = report.path().join("fuzz-default.runs.jsonl");
     let first = std::fs::File::create(&results).unwrap();

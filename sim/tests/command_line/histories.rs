@@ -9,7 +9,7 @@ use std::process::Stdio;
 const EXAMPLES: &str = "sim/judge/tests/histories/examples";
 
 #[test]
-fn check_infers_the_model_of_a_history_or_uses_the_model_flag() {
+fn check_command_infers_the_data_model_or_takes_it_from_the_model_flag() {
     let report = tempfile::tempdir().unwrap();
     let stale = format!("{EXAMPLES}/stale-read.edn");
     let inferred = simulate(report.path(), &["check", &stale]);
@@ -48,7 +48,7 @@ fn check_infers_the_model_of_a_history_or_uses_the_model_flag() {
 }
 
 #[test]
-fn check_handles_many_paths_and_exits_with_the_worst_result() {
+fn check_command_takes_many_paths_and_exits_with_the_worst_result() {
     let report = tempfile::tempdir().unwrap();
     simulate(report.path(), &["run", SINGLE, "--seed", "1"]);
     let report_dir = report.path().to_str().unwrap();
@@ -82,7 +82,7 @@ fn check_handles_many_paths_and_exits_with_the_worst_result() {
 }
 
 #[test]
-fn check_reads_a_history_from_a_pipe() {
+fn check_command_reads_a_history_from_a_pipe() {
     let report = tempfile::tempdir().unwrap();
     let mut child = command(report.path(), &["check", "/dev/stdin"])
         .stdin(Stdio::piped())
@@ -101,7 +101,7 @@ fn check_reads_a_history_from_a_pipe() {
 }
 
 #[test]
-fn check_distinguishes_stuck_completed_and_old_format_histories() {
+fn check_command_tells_stuck_completed_and_old_format_histories_apart() {
     let report = tempfile::tempdir().unwrap();
     let text = std::fs::read_to_string(format!("../{SINGLE}")).unwrap();
     let unknown_end_note = "whether the cluster recovered after the faults";
@@ -162,7 +162,7 @@ fn check_distinguishes_stuck_completed_and_old_format_histories() {
 }
 
 #[test]
-fn report_summarises_a_directory_and_writes_one_page_per_history() {
+fn report_command_summarises_a_directory_and_writes_a_page_per_history() {
     let report = tempfile::tempdir().unwrap();
     let report_dir = report.path().to_str().unwrap();
     simulate(report.path(), &["run", SINGLE, "--seed", "1"]);

@@ -48,7 +48,7 @@ const LOGIN: &str = "scenarios/login-vs-change-password.toml";
 const SINGLE: &str = "scenarios/single-member.toml";
 
 #[test]
-fn run_prints_one_json_line_per_run_and_saves_the_first_history() {
+fn run_command_prints_one_json_line_per_run_and_saves_the_first_history() {
     let report = tempfile::tempdir().unwrap();
     let output = simulate(
         report.path(),
@@ -209,7 +209,7 @@ fn replay_reproduces_the_trace_hash_and_logs_to_stderr_if_verbose() {
 }
 
 #[test]
-fn twice_command_compares_trace_hashes_across_two_processes() {
+fn determinism_command_compares_trace_hashes_across_two_processes() {
     let report = tempfile::tempdir().unwrap();
     let output = simulate(report.path(), &["twice", SINGLE, LOGIN, "--seeds", "1..2"]);
     assert_eq!(output.status.code(), Some(0), "{}", stdout(&output));
@@ -446,7 +446,7 @@ fn broken_stdout_pipe_exits_2_without_an_error_message() {
 }
 
 #[test]
-fn bugs_help_lists_the_planted_bugs() {
+fn help_of_the_bugs_command_lists_the_planted_bugs() {
     let report = tempfile::tempdir().unwrap();
     let help = stdout(&simulate(report.path(), &["bugs", "--help"]));
     for name in [
@@ -459,7 +459,7 @@ fn bugs_help_lists_the_planted_bugs() {
 }
 
 #[test]
-fn fifos_sockets_devices_and_directories_are_rejected_without_blocking() {
+fn special_files_and_directories_are_rejected_without_blocking() {
     use std::io::Write as _;
     let report = tempfile::tempdir().unwrap();
     let fifo = report.path().join("fifo");

@@ -1,7 +1,7 @@
 //! Metrics for gRPC calls. A call is tracked from the arrival of its request to its final status code.
 
 use crate::api::service::Api;
-use crate::metrics::{RpcGuard, RpcMethod};
+use crate::metrics::{RpcMethod, RpcMetricsGuard};
 use crate::platform::grpc_timeout;
 use futures_util::stream::Stream;
 use std::pin::Pin;
@@ -12,14 +12,18 @@ use tonic::{Request, Response, Status};
 pub(super) type ResponseStream<R> = Pin<Box<dyn Stream<Item = Result<R, Status>> + Send>>;
 
 /// Records the start of a call in the metrics.
-pub(super) fn record_start<M>(api: &Api, method: RpcMethod, request: &Request<M>) -> RpcGuard {
+pub(super) fn record_start<M>(
+    api: &Api,
+    method: RpcMethod,
+    request: &Request<M>,
+) -> RpcMetricsGuard {
     let limit = grpc_timeout(request.metadata().as_ref());
     api.calls().begin(method, limit)
 }
 
 /// Records the final status code of a unary call and passes its result through.
 pub(super) fn record_end<R>(
-    mut handling: RpcGuard,
+    mut handling: RpcMetricsGuard,
     response: Result<R, Status>,
 ) -> Result<R, Status> {
     handling.end(status_code(response.as_ref().err()));
@@ -29,7 +33,7 @@ pub(super) fn record_end<R>(
 /// Wraps a response stream so that the call's status code is recorded when the stream ends. If the stream failed to
 /// open, the code is recorded immediately.
 pub(super) fn record_stream_end<R: 'static>(
-    mut handling: RpcGuard,
+    mut handling: RpcMetricsGuard,
     opened: Result<Response<ResponseStream<R>>, Status>,
 ) -> Result<Response<ResponseStream<R>>, Status> {
     match opened {
@@ -52,7 +56,7 @@ fn status_code(status: Option<&Status>) -> i32 {
 
 struct MeteredStream<R> {
     responses: ResponseStream<R>,
-    handling: RpcGuard,
+    handling: RpcMetricsGuard,
 }
 
 impl<R> Stream for MeteredStream<R> {

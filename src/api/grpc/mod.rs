@@ -1,4 +1,4 @@
-//! The gRPC transport layer. It turns request metadata into a [`Call`], invokes the service and converts errors to a
+//! The gRPC transport layer. It turns request metadata into a [`CallContext`], invokes the service and converts errors to a
 //! gRPC status. The RPCs themselves are implemented in `service`.
 
 mod call_metrics;
@@ -9,7 +9,7 @@ mod status;
 pub(super) use status::http_status;
 
 use super::service::Api;
-use super::service::call::{Call, CallFailure, CallMetadata};
+use super::service::call::{CallContext, CallFailure, CallMetadata};
 use super::service::error::ApiError;
 use super::service::keep_alive::keep_alive_responses;
 use super::service::watch::{CancelReason, WatchReply, WatchSession};
@@ -84,7 +84,7 @@ fn call_metadata<M>(request: &Request<M>) -> CallMetadata {
 }
 
 /// Logs the outcome of a call and converts its error to a gRPC status.
-fn finish<R>(api: &Api, call: &Call, answer: Result<R, ApiError>) -> Result<R, Status> {
+fn finish<R>(api: &Api, call: &CallContext, answer: Result<R, ApiError>) -> Result<R, Status> {
     api.finish(call, answer).map_err(failure_to_status)
 }
 
@@ -97,7 +97,7 @@ async fn open_stream(
     api: &Api,
     rpc: &'static str,
     presented: CallMetadata,
-) -> Result<Call, Status> {
+) -> Result<CallContext, Status> {
     let call = api.begin(rpc, presented);
     match api.admit(&call).await {
         Ok(()) => Ok(call),

@@ -4,7 +4,7 @@
 //! `api/v3rpc/rpctypes/error.go`). Errors that etcd does not list in that file are sent with code `Unknown` and their
 //! plain error text.
 
-use crate::api::service::error::{ApiError, QueueError, RequestError};
+use crate::api::service::error::{ApiError, LockOrElectionError, RequestError};
 use crate::credential::passwords::PasswordError;
 use crate::node::{NodeError, ProposalRejection};
 use crate::state::ApplyError;
@@ -12,7 +12,7 @@ use http::StatusCode;
 use tonic::{Code, Status};
 
 /// The gRPC code and message that a client receives for an error.
-type CodeAndText = (Code, &'static str);
+type GrpcCodeAndText = (Code, &'static str);
 
 /// Returns the gRPC status for a failed call. For an internal error, the status contains only `request_id`, with which
 /// an operator can find the cause in the log.
@@ -52,11 +52,11 @@ pub(in crate::api) fn http_status(status: &Status) -> StatusCode {
 }
 
 /// Returns the gRPC code and message for an error, or `None` for an internal error.
-fn code_and_text(error: &ApiError) -> Option<CodeAndText> {
+fn code_and_text(error: &ApiError) -> Option<GrpcCodeAndText> {
     match error {
         ApiError::Request(error) => Some(map_request_error(*error)),
         ApiError::Refused(error) => Some(map_apply_error(error)),
-        ApiError::Queue(error) => Some(map_queue_error(*error)),
+        ApiError::Queue(error) => Some(map_lock_or_election_error(*error)),
         ApiError::Node(error) => Some(map_node_error(error)),
         ApiError::Password(PasswordError::TooLong) => {
             Some((Code::Unknown, "bcrypt: password length exceeds 72 bytes"))
@@ -85,9 +85,9 @@ fn code_and_text(error: &ApiError) -> Option<CodeAndText> {
 /// gRPC code and text for an overloaded member. The code is `Unknown` because that is what etcd sends. etcd defines a
 /// more specific code but does not use it, because its error table lists the client-side form of this error instead of
 /// the server's.
-const TOO_MANY_REQUESTS: CodeAndText = (Code::Unknown, "etcdserver: too many requests");
+const TOO_MANY_REQUESTS: GrpcCodeAndText = (Code::Unknown, "etcdserver: too many requests");
 
-fn map_request_error(error: RequestError) -> CodeAndText {
+fn map_request_error(error: RequestError) -> GrpcCodeAndText {
     let text = match error {
         RequestError::EmptyKey => "etcdserver: key is not provided",
         RequestError::ValueProvided => "etcdserver: value is provided",
@@ -125,16 +125,16 @@ fn map_request_error(error: RequestError) -> CodeAndText {
 }
 
 /// Returns the gRPC code and text for a lock or election error. etcd defines texts for these errors but no gRPC codes.
-fn map_queue_error(error: QueueError) -> CodeAndText {
+fn map_lock_or_election_error(error: LockOrElectionError) -> GrpcCodeAndText {
     let text = match error {
-        QueueError::SessionExpired => "mutex: session is expired",
-        QueueError::NotLeader => "election: not leader",
-        QueueError::NoLeader => "election: no leader",
+        LockOrElectionError::SessionExpired => "mutex: session is expired",
+        LockOrElectionError::NotLeader => "election: not leader",
+        LockOrElectionError::NoLeader => "election: no leader",
     };
     (Code::Unknown, text)
 }
 
-fn map_node_error(error: &NodeError) -> CodeAndText {
+fn map_node_error(error: &NodeError) -> GrpcCodeAndText {
     match error {
         NodeError::NoLeader => (Code::Unavailable, "etcdserver: no leader"),
         NodeError::Timeout => (Code::Unavailable, "etcdserver: request timed out"),
@@ -168,7 +168,7 @@ fn map_node_error(error: &NodeError) -> CodeAndText {
 }
 
 /// Returns the gRPC code and text for a rejected membership change.
-fn map_membership_error(error: &ApplyError) -> CodeAndText {
+fn map_membership_error(error: &ApplyError) -> GrpcCodeAndText {
     let text = match error {
         ApplyError::MemberNotFound => return (Code::NotFound, "etcdserver: member not found"),
         ApplyError::MemberExists => "etcdserver: member ID already exist",
@@ -181,7 +181,7 @@ fn map_membership_error(error: &ApplyError) -> CodeAndText {
 }
 
 /// Returns the gRPC code and text for a request that was rejected because an alarm is active.
-fn map_alarm_error(error: &ApplyError) -> CodeAndText {
+fn map_alarm_error(error: &ApplyError) -> GrpcCodeAndText {
     match error {
         ApplyError::NoSpace => (
             Code::ResourceExhausted,
@@ -191,7 +191,7 @@ fn map_alarm_error(error: &ApplyError) -> CodeAndText {
     }
 }
 
-fn map_apply_error(error: &ApplyError) -> CodeAndText {
+fn map_apply_error(error: &ApplyError) -> GrpcCodeAndText {
     use Code::{
         FailedPrecondition, InvalidArgument, NotFound, OutOfRange, PermissionDenied,
         ResourceExhausted, Unauthenticated, Unknown,
@@ -337,9 +337,9 @@ VerifyOnly → 2 auth: token signing attempted with verify-only key
 
     fn client_visible_errors() -> Vec<ApiError> {
         use ApplyError as A;
+        use LockOrElectionError as Q;
         use NodeError as N;
         use PasswordError as P;
-        use QueueError as Q;
         use RequestError as R;
         let requests = [
             R::EmptyKey,

@@ -22,7 +22,7 @@ const CORS_HEADERS: [(HeaderName, &str); 2] = [
 ];
 
 /// Allow lists for requests from browsers. A list that is empty or contains `*` allows everything.
-pub(crate) struct BrowserRules {
+pub(crate) struct BrowserAccessRules {
     /// Origins whose pages may read responses (`--cors`).
     pub(crate) origins: Vec<String>,
     /// Host names that requests without TLS may use (`--host-whitelist`).
@@ -31,12 +31,12 @@ pub(crate) struct BrowserRules {
 
 /// State of the middleware that checks origins and host names: the allow lists, and whether the listener uses TLS. With
 /// TLS, the host name check is skipped, because the client itself detects a name that does not match the certificate.
-pub(super) type BrowserRulesState = (Arc<BrowserRules>, bool);
+pub(super) type BrowserAccessState = (Arc<BrowserAccessRules>, bool);
 
 /// Middleware that rejects requests which violate the host or origin rules, and adds CORS headers to responses for
 /// allowed origins.
 pub(super) async fn enforce_browser_rules(
-    State((rules, secure)): State<BrowserRulesState>,
+    State((rules, secure)): State<BrowserAccessState>,
     request: Request,
     next: Next,
 ) -> Response {
@@ -89,7 +89,7 @@ fn host(request: &Request) -> &str {
     }
 }
 
-fn allowed_origin(rules: &BrowserRules, headers: &HeaderMap) -> Option<HeaderValue> {
+fn allowed_origin(rules: &BrowserAccessRules, headers: &HeaderMap) -> Option<HeaderValue> {
     if allows(&rules.origins, "*") {
         return Some(HeaderValue::from_static("*"));
     }

@@ -74,11 +74,11 @@ async fn check_health(api: &Api, query: &QueryString) -> Result<(), String> {
 }
 
 async fn live(State(api): State<Arc<Api>>, query: RawQuery) -> Response {
-    report(&api, HealthProbe::Live, None, &QueryString::new(query)).await
+    run_health_checks(&api, HealthProbe::Live, None, &QueryString::new(query)).await
 }
 
 async fn ready(State(api): State<Arc<Api>>, query: RawQuery) -> Response {
-    report(&api, HealthProbe::Ready, None, &QueryString::new(query)).await
+    run_health_checks(&api, HealthProbe::Ready, None, &QueryString::new(query)).await
 }
 
 async fn live_check(api: State<Arc<Api>>, name: Path<String>, query: RawQuery) -> Response {
@@ -97,14 +97,14 @@ async fn report_single_check(
 ) -> Response {
     let mut checks = probe.checks().iter();
     match checks.find(|check| check.name() == name) {
-        Some(check) => report(api, probe, Some(*check), query).await,
+        Some(check) => run_health_checks(api, probe, Some(*check), query).await,
         None => not_found_response(),
     }
 }
 
 /// Runs the health checks of the endpoint `probe` (`/livez` or `/readyz`) and builds the response. If `only` is set,
 /// just that check runs. A failed check does not stop the others, so that the response lists every failure.
-async fn report(
+async fn run_health_checks(
     api: &Api,
     probe: HealthProbe,
     only: Option<HealthCheck>,
@@ -117,7 +117,7 @@ async fn report(
         let line = if query.has("exclude", Some(name)) {
             format!("[+]{name} excluded: ok")
         } else {
-            match api.probe(probe, check).await {
+            match api.run_and_record_check(probe, check).await {
                 Ok(()) => format!("[+]{name} ok"),
                 Err(reason) => {
                     status = StatusCode::SERVICE_UNAVAILABLE;

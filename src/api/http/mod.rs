@@ -15,7 +15,7 @@ use axum::extract::{Request, State};
 use axum::middleware::{Next, from_fn, from_fn_with_state};
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::any;
-pub(crate) use browser_rules::BrowserRules;
+pub(crate) use browser_rules::BrowserAccessRules;
 use http::{HeaderValue, Method, StatusCode, header};
 use response::{json, plain};
 use std::sync::Arc;
@@ -34,7 +34,11 @@ pub(super) fn router(api: Arc<Api>, services: Option<Router>, v2: Option<V2Auth>
 
 /// Adds middleware that enforces `rules`: the allowed CORS origins and the allowed host names. `secure` says whether
 /// the listener uses TLS.
-pub(super) fn with_browser_rules(router: Router, rules: Arc<BrowserRules>, secure: bool) -> Router {
+pub(super) fn with_browser_rules(
+    router: Router,
+    rules: Arc<BrowserAccessRules>,
+    secure: bool,
+) -> Router {
     router.layer(from_fn_with_state(
         (rules, secure),
         browser_rules::enforce_browser_rules,

@@ -5,7 +5,7 @@
 //! rejects that client's calls and ends its streams (see etcd's `server/etcdserver/api/v3rpc/interceptor.go`).
 
 use super::Api;
-use super::call::Call;
+use super::call::CallContext;
 use super::error::ApiError;
 use crate::node::NodeError;
 use crate::state::MemberRole;
@@ -24,7 +24,7 @@ impl Api {
     /// # Errors
     /// Returns [`ApiError::Learner`] if a learner cannot serve the RPC, [`NodeError::NoLeader`] if the call requires a
     /// leader and there is none, or an error from [`Api::hold_until_caught_up`].
-    pub(in crate::api) async fn admit(&self, call: &Call) -> Result<(), ApiError> {
+    pub(in crate::api) async fn admit(&self, call: &CallContext) -> Result<(), ApiError> {
         if call.needs_leader() && !self.has_leader() {
             return Err(NodeError::NoLeader.into());
         }

@@ -3,15 +3,15 @@
 //! plaintext password never reaches the log.
 
 use super::Api;
-use super::call::Call;
+use super::call::CallContext;
 use super::error::ApiError;
 use super::identity::ResolvedCaller;
-use crate::credential::login::{Login, LoginAttempt};
+use crate::credential::login::{LoginAttempt, LoginSuccess};
 use crate::credential::passwords::PlainPassword;
 use crate::pb::etcdserverpb as pb;
 use crate::state::{
-    ApplyError, Op, PasswordHash, Permission, RawRange, Response as Applied, RoleName, UserAdd,
-    UserName,
+    ApplyError, ApplyResponse as Applied, Op, PasswordHash, Permission, RawRange, RoleName,
+    UserAdd, UserName,
 };
 use crate::wire::{permission_from_pb, permission_to_pb};
 use base64::Engine as _;
@@ -21,7 +21,7 @@ use bytes::Bytes;
 impl Api {
     pub(in crate::api) async fn auth_enable(
         &self,
-        call: &Call,
+        call: &CallContext,
         pb::AuthEnableRequest {}: pb::AuthEnableRequest,
     ) -> Result<pb::AuthEnableResponse, ApiError> {
         let op = Op::AuthEnable;
@@ -32,7 +32,7 @@ impl Api {
 
     pub(in crate::api) async fn auth_disable(
         &self,
-        call: &Call,
+        call: &CallContext,
         pb::AuthDisableRequest {}: pb::AuthDisableRequest,
     ) -> Result<pb::AuthDisableResponse, ApiError> {
         let op = Op::AuthDisable;
@@ -43,7 +43,7 @@ impl Api {
 
     pub(in crate::api) async fn user_delete(
         &self,
-        call: &Call,
+        call: &CallContext,
         message: pb::AuthUserDeleteRequest,
     ) -> Result<pb::AuthUserDeleteResponse, ApiError> {
         let op = Op::UserDelete(UserName(message.name));
@@ -54,7 +54,7 @@ impl Api {
 
     pub(in crate::api) async fn user_grant_role(
         &self,
-        call: &Call,
+        call: &CallContext,
         message: pb::AuthUserGrantRoleRequest,
     ) -> Result<pb::AuthUserGrantRoleResponse, ApiError> {
         let op = Op::UserGrantRole(UserName(message.user), RoleName(message.role));
@@ -65,7 +65,7 @@ impl Api {
 
     pub(in crate::api) async fn user_revoke_role(
         &self,
-        call: &Call,
+        call: &CallContext,
         message: pb::AuthUserRevokeRoleRequest,
     ) -> Result<pb::AuthUserRevokeRoleResponse, ApiError> {
         let op = Op::UserRevokeRole(UserName(message.name), RoleName(message.role));
@@ -76,7 +76,7 @@ impl Api {
 
     pub(in crate::api) async fn role_add(
         &self,
-        call: &Call,
+        call: &CallContext,
         message: pb::AuthRoleAddRequest,
     ) -> Result<pb::AuthRoleAddResponse, ApiError> {
         let op = Op::RoleAdd(RoleName(message.name));
@@ -87,7 +87,7 @@ impl Api {
 
     pub(in crate::api) async fn role_delete(
         &self,
-        call: &Call,
+        call: &CallContext,
         message: pb::AuthRoleDeleteRequest,
     ) -> Result<pb::AuthRoleDeleteResponse, ApiError> {
         let op = Op::RoleDelete(RoleName(message.role));
@@ -98,7 +98,7 @@ impl Api {
 
     pub(in crate::api) async fn role_grant_permission(
         &self,
-        call: &Call,
+        call: &CallContext,
         message: pb::AuthRoleGrantPermissionRequest,
     ) -> Result<pb::AuthRoleGrantPermissionResponse, ApiError> {
         let op =
@@ -110,7 +110,7 @@ impl Api {
 
     pub(in crate::api) async fn role_revoke_permission(
         &self,
-        call: &Call,
+        call: &CallContext,
         message: pb::AuthRoleRevokePermissionRequest,
     ) -> Result<pb::AuthRoleRevokePermissionResponse, ApiError> {
         let op = Op::RoleRevokePermission(
@@ -127,7 +127,7 @@ impl Api {
 
     pub(in crate::api) async fn user_add(
         &self,
-        call: &Call,
+        call: &CallContext,
         message: pb::AuthUserAddRequest,
     ) -> Result<pb::AuthUserAddResponse, ApiError> {
         let no_password = message.options.is_some_and(|options| options.no_password);
@@ -151,7 +151,7 @@ impl Api {
 
     pub(in crate::api) async fn user_change_password(
         &self,
-        call: &Call,
+        call: &CallContext,
         message: pb::AuthUserChangePasswordRequest,
     ) -> Result<pb::AuthUserChangePasswordResponse, ApiError> {
         let name = UserName(message.name);
@@ -172,7 +172,7 @@ impl Api {
 
     pub(in crate::api) async fn authenticate(
         &self,
-        call: &Call,
+        call: &CallContext,
         message: pb::AuthenticateRequest,
     ) -> Result<pb::AuthenticateResponse, ApiError> {
         // Any token in the metadata is ignored, because a client that logs in has no token or a stale one.
@@ -188,7 +188,7 @@ impl Api {
             call: call.id(),
             deadline: call.deadline(),
         };
-        let Login { token, outcome } = attempt.run().await?;
+        let LoginSuccess { token, outcome } = attempt.run().await?;
         Ok(pb::AuthenticateResponse {
             header: Some(self.header(outcome.revision, outcome.term)),
             token,
@@ -199,7 +199,7 @@ impl Api {
     /// because a client that needs a new token must learn the auth revision first.
     pub(in crate::api) async fn auth_status(
         &self,
-        call: &Call,
+        call: &CallContext,
         pb::AuthStatusRequest {}: pb::AuthStatusRequest,
     ) -> Result<pb::AuthStatusResponse, ApiError> {
         let view = self.node.barrier(call.deadline()).await?;
@@ -213,7 +213,7 @@ impl Api {
 
     pub(in crate::api) async fn user_get(
         &self,
-        call: &Call,
+        call: &CallContext,
         message: pb::AuthUserGetRequest,
     ) -> Result<pb::AuthUserGetResponse, ApiError> {
         let ResolvedCaller { caller, view } = self.resolve_linearizable(call).await?;
@@ -227,7 +227,7 @@ impl Api {
 
     pub(in crate::api) async fn user_list(
         &self,
-        call: &Call,
+        call: &CallContext,
         pb::AuthUserListRequest {}: pb::AuthUserListRequest,
     ) -> Result<pb::AuthUserListResponse, ApiError> {
         let ResolvedCaller { caller, view } = self.resolve_linearizable(call).await?;
@@ -245,7 +245,7 @@ impl Api {
 
     pub(in crate::api) async fn role_get(
         &self,
-        call: &Call,
+        call: &CallContext,
         message: pb::AuthRoleGetRequest,
     ) -> Result<pb::AuthRoleGetResponse, ApiError> {
         let ResolvedCaller { caller, view } = self.resolve_linearizable(call).await?;
@@ -262,7 +262,7 @@ impl Api {
 
     pub(in crate::api) async fn role_list(
         &self,
-        call: &Call,
+        call: &CallContext,
         pb::AuthRoleListRequest {}: pb::AuthRoleListRequest,
     ) -> Result<pb::AuthRoleListResponse, ApiError> {
         let ResolvedCaller { caller, view } = self.resolve_linearizable(call).await?;
@@ -281,7 +281,7 @@ impl Api {
     /// Proposes an auth change and returns the response header.
     async fn propose_auth_change(
         &self,
-        call: &Call,
+        call: &CallContext,
         op: Op,
     ) -> Result<Option<pb::ResponseHeader>, ApiError> {
         match self.write(call, op).await? {
@@ -294,7 +294,7 @@ impl Api {
     /// index) from which to answer a linearizable read.
     pub(super) async fn resolve_linearizable(
         &self,
-        call: &Call,
+        call: &CallContext,
     ) -> Result<ResolvedCaller, ApiError> {
         let view = self.node.barrier(call.deadline()).await?;
         let resolved = self.resolve(call, view).await?;
@@ -304,7 +304,7 @@ impl Api {
 
     async fn hash_password(
         &self,
-        call: &Call,
+        call: &CallContext,
         password: PlainPassword,
     ) -> Result<PasswordHash, ApiError> {
         Ok(self.passwords.hash(password, call.deadline()).await?)
@@ -316,7 +316,7 @@ impl Api {
     /// exist, and only then is the hash rejected. For a user without a password, the invalid hash is ignored.
     async fn decode_client_hash(
         &self,
-        call: &Call,
+        call: &CallContext,
         name: &UserName,
         encoded: &str,
     ) -> Result<PasswordHash, ApiError> {

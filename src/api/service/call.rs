@@ -28,7 +28,7 @@ pub(in crate::api) struct CallMetadata {
 
 /// Context of one client call: RPC name, credentials and deadline. It has no `Debug` because it holds a token.
 #[derive(Clone)]
-pub(in crate::api) struct Call {
+pub(in crate::api) struct CallContext {
     /// Name of the RPC, such as `Range`.
     rpc: &'static str,
     /// The client's `x-request-id`, or an empty string if it is missing or too long.
@@ -45,7 +45,7 @@ pub(in crate::api) struct Call {
     user: OnceLock<UserName>,
 }
 
-impl Call {
+impl CallContext {
     /// Returns the name of the RPC, such as `Range`.
     pub(super) fn rpc(&self) -> &'static str {
         self.rpc
@@ -97,11 +97,15 @@ pub(in crate::api) struct CallFailure {
     pub(in crate::api) request_id: String,
 }
 
-impl Call {
+impl CallContext {
     /// Starts a call whose deadline is `timeout` from now.
-    pub(super) fn begin(rpc: &'static str, metadata: CallMetadata, timeout: Duration) -> Call {
+    pub(super) fn begin(
+        rpc: &'static str,
+        metadata: CallMetadata,
+        timeout: Duration,
+    ) -> CallContext {
         let id = metadata.id.unwrap_or_default();
-        Call {
+        CallContext {
             rpc,
             id: if id.len() <= REQUEST_ID_BYTES_MAX {
                 id

@@ -2,12 +2,12 @@
 //! entry is applied. The id of a new member is generated here.
 
 use super::Api;
-use super::call::Call;
+use super::call::CallContext;
 use super::error::{ApiError, RequestError};
 use super::identity::ResolvedCaller;
 use crate::pb::etcdserverpb as pb;
 use crate::platform::address_in;
-use crate::state::{AuthRequirement, MemberAdd, MemberOp, Op, Response as Applied};
+use crate::state::{ApplyResponse as Applied, AuthRequirement, MemberAdd, MemberOp, Op};
 use crate::wire::member_record_to_pb;
 
 impl Api {
@@ -15,7 +15,7 @@ impl Api {
     /// works without a leader.
     pub(in crate::api) async fn member_list(
         &self,
-        call: &Call,
+        call: &CallContext,
         message: pb::MemberListRequest,
     ) -> Result<pb::MemberListResponse, ApiError> {
         let ResolvedCaller { caller, view } = if message.linearizable {
@@ -38,7 +38,7 @@ impl Api {
 
     pub(in crate::api) async fn member_add(
         &self,
-        call: &Call,
+        call: &CallContext,
         message: pb::MemberAddRequest,
     ) -> Result<pb::MemberAddResponse, ApiError> {
         check_urls(&message.peer_ur_ls)?;
@@ -61,7 +61,7 @@ impl Api {
 
     pub(in crate::api) async fn member_remove(
         &self,
-        call: &Call,
+        call: &CallContext,
         message: pb::MemberRemoveRequest,
     ) -> Result<pb::MemberRemoveResponse, ApiError> {
         let (header, members) = self
@@ -75,7 +75,7 @@ impl Api {
 
     pub(in crate::api) async fn member_update(
         &self,
-        call: &Call,
+        call: &CallContext,
         message: pb::MemberUpdateRequest,
     ) -> Result<pb::MemberUpdateResponse, ApiError> {
         check_urls(&message.peer_ur_ls)?;
@@ -89,7 +89,7 @@ impl Api {
 
     pub(in crate::api) async fn member_promote(
         &self,
-        call: &Call,
+        call: &CallContext,
         message: pb::MemberPromoteRequest,
     ) -> Result<pb::MemberPromoteResponse, ApiError> {
         let (header, members) = self
@@ -104,7 +104,7 @@ impl Api {
     /// Proposes a membership change and returns the member list after the change.
     async fn change_members(
         &self,
-        call: &Call,
+        call: &CallContext,
         op: MemberOp,
     ) -> Result<(pb::ResponseHeader, Vec<pb::Member>), ApiError> {
         let (header, applied) = self.write(call, Op::Member(op)).await?;

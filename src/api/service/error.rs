@@ -66,7 +66,7 @@ pub(crate) enum RequestError {
 
 /// Error of a lock or election call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum QueueError {
+pub(crate) enum LockOrElectionError {
     /// The key that holds the client's place in the lock or election queue was deleted, either directly or because its
     /// lease ended.
     #[error("session is expired")]
@@ -90,7 +90,7 @@ pub(crate) enum ApiError {
     Refused(#[from] ApplyError),
     /// A lock or election call failed.
     #[error(transparent)]
-    Queue(#[from] QueueError),
+    Queue(#[from] LockOrElectionError),
     /// The raft node could not complete the request, for example because of a timeout or a missing leader.
     #[error(transparent)]
     Node(#[from] NodeError),

@@ -2,8 +2,8 @@
 
 use super::Api;
 use super::startup::STARTING;
-use crate::metrics::CheckResults;
-use crate::node::View;
+use crate::metrics::HealthCheckResults;
+use crate::node::ReadView;
 use crate::pb::etcdserverpb as pb;
 use crate::state::{Alarm, Caller};
 use crate::wire::request;
@@ -102,7 +102,7 @@ impl Api {
     ///
     /// # Errors
     /// Returns the reason why the check failed.
-    pub(in crate::api) async fn probe(
+    pub(in crate::api) async fn run_and_record_check(
         &self,
         probe: HealthProbe,
         check: HealthCheck,
@@ -123,7 +123,11 @@ impl Api {
 
     /// Returns the metrics that count the results of `check` when it runs for the endpoint `probe` (`/livez` or
     /// `/readyz`).
-    pub(super) fn check_results(&self, probe: HealthProbe, check: HealthCheck) -> &CheckResults {
+    pub(super) fn check_results(
+        &self,
+        probe: HealthProbe,
+        check: HealthCheck,
+    ) -> &HealthCheckResults {
         &self.health_checks.probes[probe as usize][check as usize]
     }
 
@@ -155,7 +159,7 @@ impl Api {
         view.state.alarms().any(|(_, active)| active == alarm)
     }
 
-    fn check_read(&self, view: &Arc<View>) -> Result<(), String> {
+    fn check_read(&self, view: &Arc<ReadView>) -> Result<(), String> {
         let message = pb::RangeRequest {
             key: Bytes::from_static(b"health"),
             count_only: true,

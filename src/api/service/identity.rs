@@ -5,14 +5,14 @@
 //! so it never rejects a token merely because it is lagging.
 
 use super::Api;
-use super::call::Call;
+use super::call::CallContext;
 use super::error::ApiError;
-use crate::credential::jwt::Claims;
+use crate::credential::jwt::JwtClaims;
 use crate::credential::simple_token;
-use crate::node::{NodeError, View};
+use crate::node::{NodeError, ReadView};
 use crate::observer::ObservedEvent;
 use crate::planted::{Bug, planted};
-use crate::state::{ApplyError, Caller, Credential, Identity, UserName};
+use crate::state::{ApplyError, Caller, CallerIdentity, Credential, UserName};
 use std::sync::Arc;
 use tokio::time::Instant;
 
@@ -23,7 +23,7 @@ pub(in crate::api) struct ResolvedCaller {
     pub(in crate::api) caller: Caller,
     /// Read view (the state at one applied index) in which the credential was verified. It is at least as recent as the
     /// one passed to `resolve`.
-    pub(in crate::api) view: Arc<View>,
+    pub(in crate::api) view: Arc<ReadView>,
 }
 
 impl Api {
@@ -35,8 +35,8 @@ impl Api {
     /// the member must catch up and cannot do so in time.
     pub(in crate::api) async fn resolve(
         &self,
-        call: &Call,
-        view: Arc<View>,
+        call: &CallContext,
+        view: Arc<ReadView>,
     ) -> Result<ResolvedCaller, ApiError> {
         let Some(text) = call.token() else {
             return Ok(self.resolve_certificate(call, view));
@@ -69,7 +69,7 @@ impl Api {
         };
         call.set_user(&record.user);
         self.node.token_used(key);
-        let identity = Identity::User(
+        let identity = CallerIdentity::User(
             record.user.clone(),
             Credential::SimpleToken(key, record.epoch),
         );
@@ -82,7 +82,7 @@ impl Api {
 
     /// Identifies the caller of a call that has no token. With `--client-cert-auth`, the caller is the user named by
     /// the CN of the client certificate. Otherwise the caller is anonymous.
-    fn resolve_certificate(&self, call: &Call, view: Arc<View>) -> ResolvedCaller {
+    fn resolve_certificate(&self, call: &CallContext, view: Arc<ReadView>) -> ResolvedCaller {
         let common_name = call
             .certificate()
             .filter(|_| self.node.config().certificate_names);
@@ -92,7 +92,7 @@ impl Api {
                 let user = UserName::from(name);
                 call.set_user(&user);
                 Caller {
-                    identity: Identity::User(user, Credential::Certificate),
+                    identity: CallerIdentity::User(user, Credential::Certificate),
                     auth_revision: view.state.auth_revision(),
                 }
             }
@@ -104,9 +104,9 @@ impl Api {
     /// member catches up first. If the revision is still too new, the token is invalid.
     async fn resolve_claims(
         &self,
-        call: &Call,
-        mut view: Arc<View>,
-        claims: Claims,
+        call: &CallContext,
+        mut view: Arc<ReadView>,
+        claims: JwtClaims,
     ) -> Result<ResolvedCaller, ApiError> {
         if claims.revision > view.state.auth_revision() {
             view = self.node.barrier(call.deadline()).await?;
@@ -118,9 +118,9 @@ impl Api {
         // Keep the user even if auth is disabled locally. Enabling auth does not change the auth revision, so the token
         // cannot reveal that this member is lagging.
         let identity = if planted(Bug::ClaimIgnoredWhileOff) && !view.state.auth_enabled() {
-            Identity::Anonymous
+            CallerIdentity::Anonymous
         } else {
-            Identity::User(claims.user, Credential::Jwt(claims.revision))
+            CallerIdentity::User(claims.user, Credential::Jwt(claims.revision))
         };
         let caller = Caller {
             identity,
@@ -132,8 +132,8 @@ impl Api {
     /// Handles an invalid token. The call is rejected if auth is enabled, and is anonymous otherwise.
     fn resolve_invalid_token(
         &self,
-        call: &Call,
-        view: Arc<View>,
+        call: &CallContext,
+        view: Arc<ReadView>,
     ) -> Result<ResolvedCaller, ApiError> {
         if view.state.auth_enabled() {
             self.report_served(call, &view);
@@ -152,7 +152,7 @@ impl Api {
         &self,
         index: u64,
         deadline: Instant,
-    ) -> Result<Option<Arc<View>>, NodeError> {
+    ) -> Result<Option<Arc<ReadView>>, NodeError> {
         let newest = self.node.view();
         if index <= newest.state.meta().applied_index {
             return Ok(Some(newest));
@@ -168,13 +168,13 @@ impl Api {
     }
 
     /// Notifies the observer (the simulator's event hook) that `call` is authorised and answered from the state `view`.
-    pub(in crate::api) fn report_served(&self, call: &Call, view: &View) {
+    pub(in crate::api) fn report_served(&self, call: &CallContext, view: &ReadView) {
         self.report_served_at(call, view.applied_index());
     }
 
     /// Notifies the observer (the simulator's event hook) that `call` is authorised and answered from the state at
     /// applied index `index`.
-    pub(super) fn report_served_at(&self, call: &Call, index: u64) {
+    pub(super) fn report_served_at(&self, call: &CallContext, index: u64) {
         self.node.observer().observe(ObservedEvent::Served {
             call: call.id(),
             index,

@@ -2,13 +2,13 @@
 //! immutable state, and a linearizable read first waits for a ReadIndex.
 
 use super::Api;
-use super::call::Call;
+use super::call::CallContext;
 use super::error::ApiError;
 use super::identity::ResolvedCaller;
 use super::planted_bugs::ReadRequest;
 use super::validate;
 use crate::pb::etcdserverpb as pb;
-use crate::state::{Op, Response as Applied};
+use crate::state::{ApplyResponse as Applied, Op};
 use crate::window::{self, DelayWindow};
 use crate::wire::{request, response};
 use pb::request_op::Request as TxnOp;
@@ -16,7 +16,7 @@ use pb::request_op::Request as TxnOp;
 impl Api {
     pub(in crate::api) async fn range(
         &self,
-        call: &Call,
+        call: &CallContext,
         message: pb::RangeRequest,
     ) -> Result<pb::RangeResponse, ApiError> {
         validate::range(&message)?;
@@ -34,7 +34,7 @@ impl Api {
 
     pub(in crate::api) async fn put(
         &self,
-        call: &Call,
+        call: &CallContext,
         message: pb::PutRequest,
     ) -> Result<pb::PutResponse, ApiError> {
         validate::put(&message)?;
@@ -49,7 +49,7 @@ impl Api {
 
     pub(in crate::api) async fn delete_range(
         &self,
-        call: &Call,
+        call: &CallContext,
         message: pb::DeleteRangeRequest,
     ) -> Result<pb::DeleteRangeResponse, ApiError> {
         validate::delete_range(&message)?;
@@ -67,11 +67,11 @@ impl Api {
 
     pub(in crate::api) async fn txn(
         &self,
-        call: &Call,
+        call: &CallContext,
         message: pb::TxnRequest,
     ) -> Result<pb::TxnResponse, ApiError> {
         validate::txn(&message, self.node.config().max_txn_ops)?;
-        if let Some(serializable) = read_only(&message) {
+        if let Some(serializable) = read_only_serializability(&message) {
             let txn = request::txn_from_pb(message)?;
             let read_request = ReadRequest::Txn(&txn);
             let ResolvedCaller { caller, view } =
@@ -96,7 +96,7 @@ impl Api {
     /// because the caller will next disarm the NOSPACE alarm and write, which needs the freed space.
     pub(in crate::api) async fn compact(
         &self,
-        call: &Call,
+        call: &CallContext,
         message: pb::CompactionRequest,
     ) -> Result<pb::CompactionResponse, ApiError> {
         let pb::CompactionRequest { revision, physical } = message;
@@ -113,7 +113,7 @@ impl Api {
     /// from. A linearizable read first waits for the member to be up to date.
     pub(super) async fn resolve_read(
         &self,
-        call: &Call,
+        call: &CallContext,
         serializable: bool,
         read_request: ReadRequest<'_>,
     ) -> Result<ResolvedCaller, ApiError> {
@@ -127,7 +127,7 @@ impl Api {
             return Err(ApiError::Learner);
         }
         if let Some(prechecked) = self
-            .planted_check_read_before_barrier(call, read_request)
+            .planted_check_read_before_read_index(call, read_request)
             .await?
         {
             return Ok(prechecked);
@@ -144,7 +144,7 @@ impl Api {
 ///
 /// A transaction that contains a nested one always goes through the log. A transaction with only compare conditions is
 /// serializable. Both rules follow etcd's `server/etcdserver/v3_server.go`.
-fn read_only(message: &pb::TxnRequest) -> Option<bool> {
+fn read_only_serializability(message: &pb::TxnRequest) -> Option<bool> {
     let mut serializable = true;
     for op in message.success.iter().chain(&message.failure) {
         match &op.request {
@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn read_only_txn_is_serializable_only_if_all_its_ranges_are() {
+    fn read_only_txn_is_serializable_only_if_all_its_reads_are_serializable() {
         let put = pb::RequestOp {
             request: Some(TxnOp::RequestPut(pb::PutRequest::default())),
         };
@@ -190,7 +190,7 @@ mod tests {
                 failure,
                 ..Default::default()
             };
-            assert_eq!(read_only(&message), expected, "{message:?}");
+            assert_eq!(read_only_serializability(&message), expected, "{message:?}");
         }
     }
 }

@@ -2,17 +2,17 @@
 //! renewal happen at one log position, whichever member is the leader.
 
 use super::Api;
-use super::call::Call;
+use super::call::CallContext;
 use super::error::ApiError;
 use super::identity::ResolvedCaller;
 use crate::pb::etcdserverpb as pb;
-use crate::state::{LeaseGrant, Op, Response as Applied};
+use crate::state::{ApplyResponse as Applied, LeaseGrant, Op};
 use std::time::Duration;
 
 impl Api {
     pub(in crate::api) async fn lease_grant(
         &self,
-        call: &Call,
+        call: &CallContext,
         message: pb::LeaseGrantRequest,
     ) -> Result<pb::LeaseGrantResponse, ApiError> {
         let mut id = message.id;
@@ -36,7 +36,7 @@ impl Api {
 
     pub(in crate::api) async fn lease_revoke(
         &self,
-        call: &Call,
+        call: &CallContext,
         message: pb::LeaseRevokeRequest,
     ) -> Result<pb::LeaseRevokeResponse, ApiError> {
         let (header, _) = self.write(call, Op::LeaseRevoke(message.id)).await?;
@@ -47,7 +47,7 @@ impl Api {
     /// Renews a lease for one request of a keep-alive stream.
     pub(in crate::api) async fn lease_keep_alive(
         &self,
-        call: &Call,
+        call: &CallContext,
         message: pb::LeaseKeepAliveRequest,
     ) -> Result<pb::LeaseKeepAliveResponse, ApiError> {
         let (header, applied) = self.write(call, Op::LeaseRenew(message.id)).await?;
@@ -63,7 +63,7 @@ impl Api {
 
     pub(in crate::api) async fn lease_time_to_live(
         &self,
-        call: &Call,
+        call: &CallContext,
         message: pb::LeaseTimeToLiveRequest,
     ) -> Result<pb::LeaseTimeToLiveResponse, ApiError> {
         let ResolvedCaller { caller, view } = self.resolve_linearizable(call).await?;
@@ -83,7 +83,7 @@ impl Api {
 
     pub(in crate::api) async fn lease_leases(
         &self,
-        call: &Call,
+        call: &CallContext,
         pb::LeaseLeasesRequest {}: pb::LeaseLeasesRequest,
     ) -> Result<pb::LeaseLeasesResponse, ApiError> {
         let ResolvedCaller { caller, view } = self.resolve_linearizable(call).await?;

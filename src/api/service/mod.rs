@@ -1,4 +1,4 @@
-//! etcd's RPCs, independent of any transport. Each takes a [`call::Call`] and a request, and returns a response or an
+//! etcd's RPCs, independent of any transport. Each takes a [`call::CallContext`] and a request, and returns a response or an
 //! [`error::ApiError`]. A request is validated and its caller is identified. The request is then either proposed to
 //! raft or answered from a read view, which is the member's immutable state at one applied index.
 
@@ -25,16 +25,16 @@ pub(super) mod watch;
 
 use crate::credential::jwt::Jwt;
 use crate::credential::passwords::PasswordHasher;
-use crate::metrics::{HealthChecks, RpcMetrics};
-use crate::node::{Node, View};
+use crate::metrics::{HealthCheckMetrics, RpcMetrics};
+use crate::node::{Node, ReadView};
 use crate::observer::ObservedEvent;
 use crate::pb::etcdserverpb as pb;
-use crate::platform::{BackgroundPool, Clock, Traffic, WatchedValue};
-use crate::state::{ApplyError, Caller, Command, Op, Response};
+use crate::platform::{BackgroundPool, Clock, TrafficCounters, WatchedValue};
+use crate::state::{ApplyError, ApplyResponse, Caller, Command, Op};
 use crate::window::{self, DelayWindow};
-use call::{Call, CallFailure, CallMetadata};
+use call::{CallContext, CallFailure, CallMetadata};
 use error::ApiError;
-use planted_identity_slot::PlantedIdentitySlot;
+use planted_identity_slot::PlantedSharedCaller;
 use std::sync::Arc;
 use tokio::sync::Semaphore;
 
@@ -63,7 +63,7 @@ pub(super) struct MonitoringOptions {
     /// Whether the metrics include histograms of call durations.
     pub(super) record_call_durations: bool,
     /// Byte counters for the connections of gRPC clients.
-    pub(super) traffic: Arc<Traffic>,
+    pub(super) traffic: Arc<TrafficCounters>,
     /// Whether the gRPC health service reports `NOT_SERVING` during defragmentation.
     pub(super) not_serving_during_defrag: bool,
     /// Becomes true when the member begins to shut down.
@@ -92,13 +92,13 @@ pub(super) struct Api {
     planted_auth_enabled_at_start: bool,
     /// Metrics of all gRPC calls.
     calls: Arc<RpcMetrics>,
-    health_checks: HealthChecks,
-    traffic: Arc<Traffic>,
+    health_checks: HealthCheckMetrics,
+    traffic: Arc<TrafficCounters>,
     not_serving_during_defrag: bool,
     /// Becomes true when the member begins to shut down. Long-lived calls, such as watches, then end.
     closing: WatchedValue<bool>,
     /// Caller identity that is shared between calls. Used only by planted bugs.
-    planted_identity_slot: PlantedIdentitySlot,
+    planted_identity_slot: PlantedSharedCaller,
 }
 
 impl Api {
@@ -122,11 +122,11 @@ impl Api {
             renewals: Semaphore::new(RENEWALS_PER_MEMBER_MAX),
             backups: Arc::new(Semaphore::new(BACKUPS_MAX)),
             background: Arc::default(),
-            health_checks: HealthChecks::default(),
+            health_checks: HealthCheckMetrics::default(),
             traffic: monitoring.traffic,
             not_serving_during_defrag: monitoring.not_serving_during_defrag,
             closing: monitoring.closing,
-            planted_identity_slot: PlantedIdentitySlot::default(),
+            planted_identity_slot: PlantedSharedCaller::default(),
         }
     }
 
@@ -147,22 +147,26 @@ impl Api {
     }
 
     /// Creates the context for a new call of `rpc`. The call's request timeout starts now.
-    pub(super) fn begin(&self, rpc: &'static str, metadata: CallMetadata) -> Call {
-        Call::begin(rpc, metadata, self.node.config().request_timeout())
+    pub(super) fn begin(&self, rpc: &'static str, metadata: CallMetadata) -> CallContext {
+        CallContext::begin(rpc, metadata, self.node.config().request_timeout())
     }
 
     /// Logs the outcome of a call and attaches the request id to an error.
     pub(super) fn finish<R>(
         &self,
-        call: &Call,
+        call: &CallContext,
         result: Result<R, ApiError>,
     ) -> Result<R, CallFailure> {
         call.finish(result, || self.node.next_request_id())
     }
 
     /// Proposes `op` on behalf of the caller and waits until this member has applied it.
-    async fn write(&self, call: &Call, op: Op) -> Result<(pb::ResponseHeader, Response), ApiError> {
-        let view = self.planted_barrier_before_write(call, &op).await?;
+    async fn write(
+        &self,
+        call: &CallContext,
+        op: Op,
+    ) -> Result<(pb::ResponseHeader, ApplyResponse), ApiError> {
+        let view = self.planted_read_index_before_write(call, &op).await?;
         let resolved = self.resolve(call, view).await?;
         let view = Arc::clone(&resolved.view);
         let caller = self.planted_check_write_early(resolved, &op)?;
@@ -198,7 +202,7 @@ impl Api {
     }
 
     /// Notifies the observer (the simulator's event hook) that a log entry is being proposed for `call`.
-    fn report_proposed(&self, call: &Call, request_id: u64, op: &Op) {
+    fn report_proposed(&self, call: &CallContext, request_id: u64, op: &Op) {
         let call_id = call.id();
         self.node.observer().observe(if call.is_composite() {
             ObservedEvent::Step {
@@ -214,7 +218,7 @@ impl Api {
         });
     }
 
-    fn view_header(&self, view: &View) -> pb::ResponseHeader {
+    fn view_header(&self, view: &ReadView) -> pb::ResponseHeader {
         self.header(view.state.meta().kv_revision, view.term)
     }
 

@@ -6,10 +6,10 @@
 //! contains none of the faulty code.
 
 use super::Api;
-use super::call::Call;
+use super::call::CallContext;
 use super::error::ApiError;
 use super::identity::ResolvedCaller;
-use crate::node::View;
+use crate::node::ReadView;
 use crate::planted::{Bug, planted};
 use crate::state::{ApplyError, Caller, Op, Range, State, Txn};
 use crate::window::{self, DelayWindow};
@@ -55,11 +55,11 @@ impl ReadRequest<'_> {
 impl Api {
     /// Returns the read view in which the caller of a write is looked up. Normally this is the member's current state.
     /// With one of the planted bugs `check-at-api-layer`, it first waits for a ReadIndex.
-    pub(in crate::api) async fn planted_barrier_before_write(
+    pub(in crate::api) async fn planted_read_index_before_write(
         &self,
-        call: &Call,
+        call: &CallContext,
         op: &Op,
-    ) -> Result<Arc<View>, ApiError> {
+    ) -> Result<Arc<ReadView>, ApiError> {
         if planted_checks_at_api_layer(op) {
             return Ok(self.node.barrier(call.deadline()).await?);
         }
@@ -96,9 +96,9 @@ impl Api {
 
     /// Hook for planted bugs that check a linearizable read's permission on local state before the ReadIndex wait, or
     /// skip the check. With no bug enabled, it returns `None`.
-    pub(in crate::api) async fn planted_check_read_before_barrier(
+    pub(in crate::api) async fn planted_check_read_before_read_index(
         &self,
-        call: &Call,
+        call: &CallContext,
         request: ReadRequest<'_>,
     ) -> Result<Option<ResolvedCaller>, ApiError> {
         if self.planted_assumes_auth_disabled() {
@@ -128,7 +128,7 @@ impl Api {
     /// returns `resolved` unchanged.
     pub(in crate::api) async fn planted_split_check_from_read(
         &self,
-        call: &Call,
+        call: &CallContext,
         resolved: ResolvedCaller,
         request: ReadRequest<'_>,
     ) -> Result<ResolvedCaller, ApiError> {
@@ -163,7 +163,7 @@ impl Api {
     /// `resolved` unchanged.
     pub(in crate::api) async fn planted_retry_on_old_revision(
         &self,
-        call: &Call,
+        call: &CallContext,
         mut resolved: ResolvedCaller,
     ) -> Result<ResolvedCaller, ApiError> {
         while planted(Bug::OldRevisionRetrySpin)

@@ -6,9 +6,9 @@ use std::sync::{Mutex, PoisonError};
 /// A single caller identity shared by all calls of a member. Only planted bugs use it. Normally each call has its own
 /// caller and this stays empty.
 #[derive(Default)]
-pub(super) struct PlantedIdentitySlot(Mutex<Option<Caller>>);
+pub(super) struct PlantedSharedCaller(Mutex<Option<Caller>>);
 
-impl PlantedIdentitySlot {
+impl PlantedSharedCaller {
     pub(super) fn set(&self, caller: &Caller) {
         *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Some(caller.clone());
     }

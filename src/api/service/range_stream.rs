@@ -3,12 +3,12 @@
 //! client is ready for more.
 
 use super::Api;
-use super::call::Call;
+use super::call::CallContext;
 use super::error::ApiError;
 use super::identity::ResolvedCaller;
 use super::planted_bugs::ReadRequest;
 use super::validate;
-use crate::node::View;
+use crate::node::ReadView;
 use crate::pb::etcdserverpb as pb;
 use crate::state::{Caller, KeyValue, Range, RangeResult, RawRange};
 use crate::wire::request;
@@ -20,7 +20,7 @@ const CHUNK_BYTES_SOFT_MAX: usize = 1 << 20;
 
 /// Iterator over the remaining chunks of a `RangeStream` response.
 pub(in crate::api) struct RangeChunks {
-    view: Arc<View>,
+    view: Arc<ReadView>,
     /// Revision at which the values are read, or 0 for the latest.
     revision: i64,
     /// Whether the client asked for keys without values.
@@ -34,7 +34,7 @@ pub(in crate::api) struct RangeChunks {
 impl Api {
     pub(in crate::api) async fn range_stream(
         &self,
-        call: &Call,
+        call: &CallContext,
         message: pb::RangeRequest,
     ) -> Result<RangeChunks, ApiError> {
         validate::range_stream(&message)?;

@@ -401,7 +401,7 @@ mod tests {
     }
 
     #[test]
-    fn deepest_allowed_txn_round_trips_through_a_log_entry() {
+    fn most_deeply_nested_valid_txn_can_be_decoded_from_a_log_entry() {
         let deep = |levels: usize| {
             let inner = pb::TxnRequest {
                 success: vec![put_op("a")],

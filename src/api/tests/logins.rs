@@ -75,7 +75,7 @@ fn token_for_old_password_never_survives_password_change() {
 }
 
 #[test]
-fn planted_late_epoch_read_lets_token_survive_password_change() {
+fn planted_bug_reading_password_version_late_lets_old_login_survive() {
     assert!(
         distinct_race_outcomes(Some(Bug::AuthnChangepwToctouC))
             .contains(&LoginRaceOutcome::Survived)
@@ -83,7 +83,7 @@ fn planted_late_epoch_read_lets_token_survive_password_change() {
 }
 
 #[test]
-fn planted_missing_epoch_check_lets_token_survive_password_change() {
+fn planted_bug_skipping_password_version_check_lets_old_login_survive() {
     assert!(
         distinct_race_outcomes(Some(Bug::AuthnChangepwToctouA))
             .contains(&LoginRaceOutcome::Survived)
@@ -106,7 +106,7 @@ fn login_retries_when_password_changes_during_verification() {
 }
 
 #[test]
-fn wrong_password_and_unknown_user_both_cost_a_hash_comparison() {
+fn login_with_wrong_password_or_unknown_user_takes_a_full_bcrypt_check() {
     simulate(1, None, |cluster| async move {
         cluster.enable_auth().await;
         let client = cluster.client(1);
@@ -165,12 +165,12 @@ fn login_on_lagging_member(bug: Option<Bug>) -> Result<String, tonic::Status> {
 }
 
 #[test]
-fn lagging_member_accepts_new_password() {
+fn lagging_member_accepts_login_with_newly_changed_password() {
     login_on_lagging_member(None).unwrap();
 }
 
 #[test]
-fn planted_login_without_barrier_rejects_new_password() {
+fn planted_bug_skipping_read_index_makes_login_reject_new_password() {
     let login = login_on_lagging_member(Some(Bug::AuthnChangepwToctouB));
     assert_eq!(error_code_and_text(&login), Some(AUTH_FAILED));
 }

@@ -103,7 +103,7 @@ async fn log_in_root(cluster: &TestCluster) -> TestClient {
 }
 
 #[test]
-fn lock_waiter_outlasts_its_token_ttl_and_implicit_lease_ttl() {
+fn lock_call_keeps_waiting_beyond_token_ttl_and_server_granted_lease_ttl() {
     simulate_with(TOKEN_TTL, 1, None, |cluster: TestCluster| async move {
         let (admin, bob) = set_up_users(&cluster).await;
         grant(&admin, 7).await;

@@ -32,7 +32,7 @@ fn everything() -> pb::RangeRequest {
 }
 
 #[test]
-fn range_stream_chunks_equal_range_despite_concurrent_writes() {
+fn range_stream_returns_same_keys_as_range_despite_concurrent_writes() {
     simulate(1, None, |cluster| async move {
         let root = cluster.enable_auth().await;
         let value = "v".repeat(100_000);

@@ -43,13 +43,13 @@ fn token_used_on_any_member_stays_valid_and_idle_token_expires() {
 }
 
 #[test]
-fn planted_missing_expiry_proposal_keeps_idle_token_valid() {
+fn planted_bug_never_proposing_token_expiry_keeps_idle_token_valid() {
     let bug = Some(Bug::TokenLifetimeB);
     assert!(simulate_with(TTL, 0, bug, idle_token_works));
 }
 
 #[test]
-fn rejected_call_still_refreshes_its_token() {
+fn rejected_call_still_extends_lifetime_of_its_auth_token() {
     simulate_with(TTL, 1, None, |cluster| async move {
         let root = cluster.enable_auth().await;
         let token = cluster.client(0).login("alice", "alicepw").await.unwrap();

@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 #[test]
-fn lagging_member_waits_until_it_has_applied_the_tokens_login() {
+fn call_with_new_token_waits_until_lagging_member_has_applied_the_login() {
     for seed in 0..5 {
         simulate(seed, None, |cluster| async move {
             cluster.enable_auth().await;
@@ -63,7 +63,7 @@ fn isolated_member_reports_unavailable_instead_of_invalid_token() {
 }
 
 #[test]
-fn calls_waiting_for_a_tokens_login_are_limited() {
+fn lagging_member_limits_number_of_calls_waiting_for_token_validation() {
     simulate(1, None, |cluster| async move {
         cluster.enable_auth().await;
         cluster.isolate(2);

@@ -221,7 +221,7 @@ fn denied_watch_does_not_affect_other_watches_on_its_stream() {
 }
 
 #[test]
-fn watch_ends_when_its_role_password_or_user_is_revoked() {
+fn watch_ends_when_its_user_loses_role_changes_password_or_is_deleted() {
     simulate(3, None, |cluster: TestCluster| async move {
         let root = cluster.enable_auth().await;
         let bob = add_reader_bob(&cluster, &root).await;
@@ -308,7 +308,7 @@ fn invalid_watch_is_rejected_with_etcd_cancel_reason() {
 
 /// Tests the server behaviour that the Go client's `clientv3.WithRequireLeader` relies on.
 #[test]
-fn leaderless_member_rejects_calls_and_ends_streams_requiring_a_leader() {
+fn leaderless_member_fails_calls_and_streams_that_set_require_leader() {
     simulate(1, None, |cluster| async move {
         cluster.enable_auth().await;
         let token = cluster.client(2).login("root", "rootpw").await.unwrap();

@@ -4,27 +4,27 @@ use crate::args::cluster::ClusterArgs;
 use crate::args::error::ArgsError;
 use crate::args::url::require_same_scheme;
 use clap::{Subcommand, ValueEnum};
-use gatehouse::node::NewMember;
+use gatehouse::node::RestoredMemberConfig;
 use std::path::PathBuf;
 
 /// A subcommand of `gatehouse snapshot`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum SnapshotCommand {
     /// Makes a backup from a stopped member's data, even if its cluster has lost its quorum.
-    Save(SaveArgs),
+    Save(SnapshotSaveArgs),
     /// Checks a backup or an etcd snapshot, and shows its hash, revision, number of keys and size.
     Status {
         /// Path of the backup file.
         file: PathBuf,
         /// Output format.
         #[arg(short, long, value_name = "FORMAT", default_value = "simple")]
-        write_out: StatusFormat,
+        write_out: SnapshotStatusFormat,
     },
 }
 
 /// Arguments of `gatehouse snapshot save`.
 #[derive(clap::Args, Debug)]
-pub(crate) struct SaveArgs {
+pub(crate) struct SnapshotSaveArgs {
     /// Path of the backup file to create.
     pub(crate) file: PathBuf,
     /// Data directory of the stopped member.
@@ -34,7 +34,7 @@ pub(crate) struct SaveArgs {
 
 /// Output format of `gatehouse snapshot status`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(crate) enum StatusFormat {
+pub(crate) enum SnapshotStatusFormat {
     /// One human-readable line.
     Simple,
     /// JSON with etcd's field names.
@@ -59,7 +59,7 @@ pub(crate) struct RestoreSettings {
     /// Path of the data directory to create.
     pub(crate) data_dir: PathBuf,
     /// Cluster id, member id and initial cluster of the restored member.
-    pub(crate) member: NewMember,
+    pub(crate) member: RestoredMemberConfig,
 }
 
 impl RestoreArgs {
@@ -76,7 +76,7 @@ impl RestoreArgs {
         Ok(RestoreSettings {
             file: self.file,
             data_dir: self.cluster.data_dir(),
-            member: NewMember {
+            member: RestoredMemberConfig {
                 cluster_id,
                 member_id,
                 members,

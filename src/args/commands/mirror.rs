@@ -117,7 +117,7 @@ impl FromStr for MirrorLogin {
 
 /// Connection settings for the source or the destination cluster of a mirror.
 #[derive(Debug)]
-pub(crate) struct ClusterConnection {
+pub(crate) struct MirrorClusterSettings {
     /// URL (`http://host:port`) and address (`host:port`) of each member.
     pub(crate) members: Vec<(String, String)>,
     /// Credentials to log in with, if any.
@@ -139,9 +139,9 @@ pub(crate) struct ClientTlsFiles {
 #[derive(Debug)]
 pub(crate) struct MirrorSettings {
     /// The source cluster.
-    pub(crate) from: ClusterConnection,
+    pub(crate) from: MirrorClusterSettings,
     /// The destination cluster.
-    pub(crate) to: ClusterConnection,
+    pub(crate) to: MirrorClusterSettings,
     /// Prefix of the keys to copy.
     pub(crate) prefix: String,
     /// Key in the destination cluster in which the mirror records its progress.
@@ -205,7 +205,7 @@ fn cluster_connection(
     login: Option<MirrorLogin>,
     (authority_flag, authority): (&'static str, Option<PathBuf>),
     client_certificate: Option<(PathBuf, PathBuf)>,
-) -> Result<ClusterConnection, ArgsError> {
+) -> Result<MirrorClusterSettings, ArgsError> {
     let tls = match (require_same_scheme(flag, urls)?, authority) {
         (true, Some(authority)) => Some(ClientTlsFiles {
             authority,
@@ -222,7 +222,7 @@ fn cluster_connection(
         }
     };
     let members = urls.iter().map(|url| (url.to_string(), url.address()));
-    Ok(ClusterConnection {
+    Ok(MirrorClusterSettings {
         members: members.collect(),
         login,
         tls,

@@ -3,7 +3,7 @@
 use super::feature_gates;
 use super::value::FlagInput;
 use crate::args::error::ArgsError;
-use crate::args::table::{Flag, FlagSupport, FlagType};
+use crate::args::table::{FlagDefinition, FlagSupport, FlagType};
 use crate::args::usage::usage_error;
 use std::collections::BTreeMap;
 
@@ -74,7 +74,7 @@ impl MergedFlags {
     pub(super) fn ignored_flags(&self) -> Result<Vec<String>, clap::Error> {
         let mut found = Vec::new();
         for given in self.0.values() {
-            let Flag { value, support, .. } = given.flag;
+            let FlagDefinition { value, support, .. } = given.flag;
             let (FlagSupport::Ignored {
                 neutral_values: same,
                 ..

@@ -21,7 +21,7 @@ const CONFIG_FILE: &str = "config-file";
 
 /// Result of parsing the command line, the environment and the configuration file.
 #[derive(Debug)]
-pub(crate) struct ParsedInput {
+pub(crate) struct ParsedFlags {
     pub(crate) args: Args,
     /// Warnings to log, such as flags that have no effect. Each is one line.
     pub(crate) warnings: Vec<String>,
@@ -38,7 +38,7 @@ pub(crate) fn read(
     words: impl IntoIterator<Item = OsString>,
     variables: impl IntoIterator<Item = (OsString, OsString)>,
     read_file: impl FnOnce(&Path) -> Result<Vec<FlagInput>, String>,
-) -> Result<ParsedInput, clap::Error> {
+) -> Result<ParsedFlags, clap::Error> {
     let from_command_line = command_line::parse_flags(words)?;
     let (from_environment, unknown_variables) = environment::parse_variables(variables);
     let mut warnings = Vec::new();
@@ -65,7 +65,7 @@ pub(crate) fn read(
         merged.ignored_flags()?,
     ));
     let args = arguments::parse(&merged)?;
-    Ok(ParsedInput {
+    Ok(ParsedFlags {
         args,
         warnings,
         merged_flags: merged,

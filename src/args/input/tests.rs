@@ -9,7 +9,7 @@ fn variables(environment: &[(&str, &str)]) -> Vec<(OsString, OsString)> {
         .collect()
 }
 
-fn read_all(line: &str, environment: &[(&str, &str)]) -> Result<ParsedInput, String> {
+fn read_all(line: &str, environment: &[(&str, &str)]) -> Result<ParsedFlags, String> {
     let words = line.split_whitespace().map(OsString::from);
     let no_file = |_: &Path| Err("no file is read here".to_owned());
     read(words, variables(environment), no_file).map_err(|error| error.to_string())
@@ -49,7 +49,7 @@ fn flags_parse_like_go_flag_package() {
 }
 
 #[test]
-fn flags_override_variables_and_empty_variables_are_ignored() {
+fn flags_override_environment_and_empty_variables_are_ignored() {
     let environment = [
         ("ETCD_NAME", "of-variable"),
         ("ETCD_ELECTION_TIMEOUT", "700"),
@@ -67,7 +67,7 @@ fn flags_override_variables_and_empty_variables_are_ignored() {
     // A flag also overrides a variable that uses the flag's older name.
     let environment = [("ETCD_EXPERIMENTAL_CORRUPT_CHECK_TIME", "1h")];
     let read = read_all("--corrupt-check-time=2h", &environment).unwrap();
-    assert_eq!(read.args.comparisons.comparisons().every.as_secs(), 7_200);
+    assert_eq!(read.args.comparisons.check_config().every.as_secs(), 7_200);
 }
 
 #[track_caller]
@@ -82,7 +82,7 @@ fn assert_rejected(line: &str, environment: &[(&str, &str)], expected: &str) {
 }
 
 #[test]
-fn usage_error_names_the_problem_and_its_source() {
+fn usage_error_says_what_is_wrong_and_where_the_value_came_from() {
     for (line, expected) in [
         ("--nmae=secret", "unexpected argument '--nmae' found"),
         ("m1", "unexpected argument 'm1' found"),
@@ -147,7 +147,7 @@ fn usage_error_names_the_problem_and_its_source() {
 }
 
 #[test]
-fn conflicting_flag_error_names_its_source() {
+fn conflicting_flag_error_says_where_the_value_came_from() {
     let read = read_all("", &[("ETCD_ELECTION_TIMEOUT", "100")]).unwrap();
     let error = read
         .merged_flags

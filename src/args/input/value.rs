@@ -1,6 +1,6 @@
 //! A flag value and its source.
 
-use crate::args::table::Flag;
+use crate::args::table::FlagDefinition;
 use crate::args::usage::usage_error;
 use std::ffi::OsString;
 use std::fmt;
@@ -9,7 +9,7 @@ use std::fmt;
 #[derive(Clone, Debug)]
 pub(crate) struct FlagInput {
     /// The flag that the value belongs to.
-    pub(crate) flag: &'static Flag,
+    pub(crate) flag: &'static FlagDefinition,
     /// The name under which the flag was given, which may be an older alias.
     pub(crate) name: String,
     pub(crate) value: OsString,

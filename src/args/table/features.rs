@@ -1,7 +1,7 @@
 //! Flags and `--feature-gates` names that switch features on or off.
 
 use super::flag::{
-    ALL, Flag, GATEHOUSE_ONLY, SINCE_5, SINCE_6, UNTIL_5, ignored, renamed, supported,
+    ALL, FlagDefinition, GATEHOUSE_ONLY, SINCE_5, SINCE_6, UNTIL_5, ignored, renamed, supported,
 };
 use super::value::FlagType::{Bool, Duration, Text};
 
@@ -10,7 +10,7 @@ const HASH_CHECK_REASON: &str =
     "members compare all their data at the interval of --corrupt-check-time";
 
 #[rustfmt::skip]
-pub(super) const FLAGS: &[Flag] = &[
+pub(super) const FLAGS: &[FlagDefinition] = &[
     supported("feature-gates", SINCE_6, Text),
     supported("initial-corrupt-check", GATEHOUSE_ONLY, Bool),
     renamed("experimental-initial-corrupt-check", ALL, "initial-corrupt-check"),
@@ -32,7 +32,7 @@ pub(super) const FLAGS: &[Flag] = &[
 
 /// The feature names that `--feature-gates` accepts.
 #[rustfmt::skip]
-pub(super) const GATES: &[Flag] = &[
+pub(super) const GATES: &[FlagDefinition] = &[
     renamed("InitialCorruptCheck", SINCE_6, "initial-corrupt-check"),
     renamed("CompactHashCheck", SINCE_6, "experimental-compact-hash-check-enabled"),
     renamed("LeaseCheckpoint", SINCE_6, "experimental-enable-lease-checkpoint"),

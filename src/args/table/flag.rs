@@ -5,7 +5,7 @@ use std::fmt;
 
 /// Definition of one flag in the flag table.
 #[derive(Debug)]
-pub(crate) struct Flag {
+pub(crate) struct FlagDefinition {
     /// Name of the flag, without dashes.
     pub(crate) name: &'static str,
     pub(super) releases: EtcdReleases,
@@ -49,9 +49,13 @@ pub(crate) enum FlagSupport {
     },
 }
 
-pub(super) const fn supported(name: &'static str, releases: EtcdReleases, value: FlagType) -> Flag {
+pub(super) const fn supported(
+    name: &'static str,
+    releases: EtcdReleases,
+    value: FlagType,
+) -> FlagDefinition {
     let support = FlagSupport::Supported;
-    Flag {
+    FlagDefinition {
         name,
         releases,
         value,
@@ -59,8 +63,12 @@ pub(super) const fn supported(name: &'static str, releases: EtcdReleases, value:
     }
 }
 
-pub(super) const fn renamed(name: &'static str, releases: EtcdReleases, to: &'static str) -> Flag {
-    Flag {
+pub(super) const fn renamed(
+    name: &'static str,
+    releases: EtcdReleases,
+    to: &'static str,
+) -> FlagDefinition {
+    FlagDefinition {
         name,
         releases,
         value: FlagType::Text,
@@ -74,8 +82,8 @@ pub(super) const fn ignored(
     value: FlagType,
     neutral_values: &'static [&'static str],
     reason: &'static str,
-) -> Flag {
-    Flag {
+) -> FlagDefinition {
+    FlagDefinition {
         name,
         releases,
         value,
@@ -92,8 +100,8 @@ pub(super) const fn rejected(
     value: FlagType,
     neutral_values: &'static [&'static str],
     instead: &'static str,
-) -> Flag {
-    Flag {
+) -> FlagDefinition {
+    FlagDefinition {
         name,
         releases,
         value,

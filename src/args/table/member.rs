@@ -1,13 +1,13 @@
 //! Flags for a member's identity, its listen addresses and cluster bootstrap.
 
-use super::flag::{ALL, Flag, SINCE_5, SINCE_6, ignored, rejected, supported};
+use super::flag::{ALL, FlagDefinition, SINCE_5, SINCE_6, ignored, rejected, supported};
 use super::value::FlagType::{Bool, Count, Duration, List, Text, Urls};
 
 const DISCOVERY_ALTERNATIVE: &str = "name the members with --initial-cluster";
 const DISCOVERY_REASON: &str = "discovery is not supported; --initial-cluster names the members";
 
 #[rustfmt::skip]
-pub(super) const FLAGS: &[Flag] = &[
+pub(super) const FLAGS: &[FlagDefinition] = &[
     supported("name", ALL, Text),
     supported("data-dir", ALL, Text),
     ignored("wal-dir", ALL, Text, &[""], "the journal is always in --data-dir, next to the store"),

@@ -13,11 +13,11 @@ mod security;
 mod tests;
 mod value;
 
-pub(crate) use flag::{Flag, FlagSupport};
+pub(crate) use flag::{FlagDefinition, FlagSupport};
 pub(crate) use value::FlagType;
 
 /// All flags, grouped under the headings and in the order of `docs/flags.md`.
-const TABLES: [(&str, &[Flag]); 6] = [
+const TABLES: [(&str, &[FlagDefinition]); 6] = [
     ("Members and their cluster", member::FLAGS),
     ("Running", operation::FLAGS),
     ("Security", security::FLAGS),
@@ -26,23 +26,23 @@ const TABLES: [(&str, &[Flag]); 6] = [
     ("Retired", retired::FLAGS),
 ];
 
-fn flags() -> impl Iterator<Item = &'static Flag> {
+fn flags() -> impl Iterator<Item = &'static FlagDefinition> {
     TABLES.iter().flat_map(|(_, flags)| flags.iter())
 }
 
 /// Looks up a flag by name. An alias resolves to the flag's current name.
-pub(crate) fn find(name: &str) -> Option<&'static Flag> {
+pub(crate) fn find(name: &str) -> Option<&'static FlagDefinition> {
     let flag = flags().find(|flag| flag.name == name)?;
     resolve_alias(flag)
 }
 
 /// Looks up the flag that corresponds to a feature name in `--feature-gates`.
-pub(crate) fn find_feature_gate(name: &str) -> Option<&'static Flag> {
+pub(crate) fn find_feature_gate(name: &str) -> Option<&'static FlagDefinition> {
     let flag = features::GATES.iter().find(|flag| flag.name == name)?;
     resolve_alias(flag)
 }
 
-fn resolve_alias(flag: &'static Flag) -> Option<&'static Flag> {
+fn resolve_alias(flag: &'static FlagDefinition) -> Option<&'static FlagDefinition> {
     match flag.support {
         FlagSupport::AliasOf(newer) => find(newer),
         _ => Some(flag),
@@ -52,7 +52,9 @@ fn resolve_alias(flag: &'static Flag) -> Option<&'static Flag> {
 /// Returns the `--help` section for aliases and unsupported flags, which have no clap argument.
 pub(crate) fn other_flags_help() -> String {
     let others = flags().filter(|flag| !matches!(flag.support, FlagSupport::Supported));
-    let line = |flag: &Flag| format!("  --{} [{}]: {}\n", flag.name, flag.releases, flag.support);
+    let line = |flag: &FlagDefinition| {
+        format!("  --{} [{}]: {}\n", flag.name, flag.releases, flag.support)
+    };
     let lines: String = others.map(line).collect();
     format!("Other flags, with the etcd releases (from 3.4 on) that have them:\n{lines}")
 }

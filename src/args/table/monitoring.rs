@@ -1,6 +1,6 @@
 //! Flags for logs, metrics and traces.
 
-use super::flag::{ALL, Flag, SINCE_5, SINCE_6, UNTIL_4, ignored, renamed, supported};
+use super::flag::{ALL, FlagDefinition, SINCE_5, SINCE_6, UNTIL_4, ignored, renamed, supported};
 use super::value::FlagType::{Bool, Count, Duration, List, Text, Urls};
 
 const TRACING_REASON: &str = "no traces are sent";
@@ -8,7 +8,7 @@ const SLOW_REQUEST_REASON: &str = "slow requests are not logged";
 const LOG_ROTATION_REASON: &str = "use logrotate with `copytruncate`";
 
 #[rustfmt::skip]
-pub(super) const FLAGS: &[Flag] = &[
+pub(super) const FLAGS: &[FlagDefinition] = &[
     supported("log-level", ALL, Text),
     supported("log-outputs", ALL, List),
     renamed("log-output", UNTIL_4, "log-outputs"),

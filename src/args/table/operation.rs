@@ -1,7 +1,7 @@
 //! Flags for raft, the store, requests and connections.
 
 use super::flag::{
-    ALL, Flag, GATEHOUSE_ONLY, SINCE_5, SINCE_6, UNTIL_4, ignored, renamed, supported,
+    ALL, FlagDefinition, GATEHOUSE_ONLY, SINCE_5, SINCE_6, UNTIL_4, ignored, renamed, supported,
 };
 use super::value::FlagType::{Bool, Count, Duration, Text};
 
@@ -10,7 +10,7 @@ const COMPACTION_REASON: &str = "a compaction removes old versions in small step
 const RAFT_TIMEOUT_REASON: &str = "members detect lost connections with their own pings";
 
 #[rustfmt::skip]
-pub(super) const FLAGS: &[Flag] = &[
+pub(super) const FLAGS: &[FlagDefinition] = &[
     supported("heartbeat-interval", ALL, Count),
     supported("election-timeout", ALL, Count),
     ignored("initial-election-tick-advance", ALL, Bool, &["true", "false"], "a single member becomes leader at once; others wait for their election timeout"),

@@ -1,6 +1,6 @@
 //! Flags that etcd has removed, or accepts and ignores itself.
 
-use super::flag::{ALL, Flag, SINCE_5, UNTIL_5, ignored, rejected};
+use super::flag::{ALL, FlagDefinition, SINCE_5, UNTIL_5, ignored, rejected};
 use super::value::FlagType::{Any, Count, Text};
 
 const V2_DEPRECATION_REASON: &str = "the server never discards v2 data because of this flag";
@@ -8,7 +8,7 @@ const PROXY_REASON: &str = "only --proxy would use it";
 const IGNORED_BY_ETCD: &str = "etcd also ignores this flag";
 
 #[rustfmt::skip]
-pub(super) const FLAGS: &[Flag] = &[
+pub(super) const FLAGS: &[FlagDefinition] = &[
     ignored("experimental-enable-v2v3", UNTIL_5, Text, &[""], "keys of v2 and of v3 are kept apart"),
     ignored("v2-deprecation", SINCE_5, Text, &["", "not-yet", "write-only", "write-only-skip-check", "write-only-drop-data", "gone"], V2_DEPRECATION_REASON),
     rejected("proxy", UNTIL_5, Text, &["off"], "give clients the addresses of all members, or use a TCP load balancer"),

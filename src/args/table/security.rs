@@ -1,6 +1,8 @@
 //! Flags for TLS and auth.
 
-use super::flag::{ALL, BEFORE_4, Flag, SINCE_5, SINCE_6, ignored, rejected, renamed, supported};
+use super::flag::{
+    ALL, BEFORE_4, FlagDefinition, SINCE_5, SINCE_6, ignored, rejected, renamed, supported,
+};
 use super::value::FlagType::{Bool, Count, List, Text};
 
 const SEPARATE_CA_ADVICE: &str =
@@ -8,7 +10,7 @@ const SEPARATE_CA_ADVICE: &str =
 const SAN_CHECK_REASON: &str = "the server never compares a member's certificate with its address";
 
 #[rustfmt::skip]
-pub(super) const FLAGS: &[Flag] = &[
+pub(super) const FLAGS: &[FlagDefinition] = &[
     supported("cert-file", ALL, Text),
     supported("key-file", ALL, Text),
     supported("trusted-ca-file", ALL, Text),

@@ -51,7 +51,7 @@ fn flag_names_are_unique_and_aliases_resolve() {
 }
 
 #[test]
-fn neutral_values_are_valid_for_their_flag() {
+fn accepted_values_of_unsupported_flags_are_valid_for_the_flag_type() {
     for flag in flags().chain(features::GATES) {
         let (FlagSupport::Ignored {
             neutral_values: same,
@@ -77,7 +77,7 @@ fn neutral_values_are_valid_for_their_flag() {
 /// Generates the Markdown tables of `docs/flags.md`.
 fn tables() -> String {
     let arguments = arguments();
-    let row = |flag: &Flag| {
+    let row = |flag: &FlagDefinition| {
         let help = arguments.iter().find(|(name, _)| name == flag.name);
         let here = match (&flag.support, help) {
             (FlagSupport::Supported, Some((_, help))) => format!("works: {help}"),
@@ -90,7 +90,7 @@ fn tables() -> String {
             here.replace('|', "\\|")
         )
     };
-    let table = |(heading, flags): &(&str, &[Flag])| {
+    let table = |(heading, flags): &(&str, &[FlagDefinition])| {
         let rows: String = flags.iter().map(row).collect();
         format!("## {heading}\n\n| flag | etcd | here |\n|---|---|---|\n{rows}")
     };
@@ -98,7 +98,7 @@ fn tables() -> String {
 }
 
 #[test]
-fn flags_document_matches_flag_table() {
+fn flags_md_matches_the_flag_table() {
     let project = Path::new(env!("CARGO_MANIFEST_DIR"));
     let document = std::fs::read_to_string(project.join("docs/flags.md")).unwrap_or_default();
     let tables = tables();

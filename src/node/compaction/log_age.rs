@@ -57,7 +57,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn entries_are_kept_for_the_retention_and_at_least_five_minutes() {
+    fn raft_log_entries_are_kept_for_retention_period_and_at_least_five_minutes() {
         for (retention, seconds) in [
             (Retention::Time(Duration::from_secs(1)), 300),
             (Retention::Revisions(7), 300),
@@ -75,7 +75,7 @@ mod tests {
     }
 
     #[test]
-    fn infrequent_sampling_returns_newest_index_that_is_old_enough() {
+    fn log_truncation_picks_newest_old_enough_index_despite_infrequent_samples() {
         let mut age = LogAgeTracker::new(Retention::Revisions(7));
         let results = [0, 200, 290, 595, 600].map(|now| age.sample(Duration::from_secs(now), now));
         assert_eq!(results, [None, None, None, Some(290), None]);

@@ -20,13 +20,13 @@ const REVISION_MODE_INTERVAL: Duration = Duration::from_secs(300);
 /// [`CompactionSchedule::sample_interval`], and then calls [`CompactionSchedule::due`].
 #[derive(Debug)]
 pub(super) struct CompactionSchedule {
-    mode: ScheduleMode,
+    mode: CompactionScheduleMode,
     /// Revision of the last compaction; 0 if there was none.
     compacted: i64,
 }
 
 #[derive(Debug)]
-enum ScheduleMode {
+enum CompactionScheduleMode {
     /// Keeps every revision that was current within `retention`.
     Time {
         retention: Duration,
@@ -46,13 +46,13 @@ impl CompactionSchedule {
     pub(super) fn new(retention: Retention, now: Duration) -> Option<CompactionSchedule> {
         let mode = match retention {
             Retention::Everything => return None,
-            Retention::Time(retention) => ScheduleMode::Time {
+            Retention::Time(retention) => CompactionScheduleMode::Time {
                 retention,
                 samples: VecDeque::new(),
                 since: now,
                 wait: retention,
             },
-            Retention::Revisions(count) => ScheduleMode::Count(count),
+            Retention::Revisions(count) => CompactionScheduleMode::Count(count),
         };
         Some(CompactionSchedule { mode, compacted: 0 })
     }
@@ -61,15 +61,17 @@ impl CompactionSchedule {
     /// compaction.
     pub(super) fn sample_interval(&self) -> Duration {
         match &self.mode {
-            ScheduleMode::Time { retention, .. } => interval(*retention) / SAMPLES_PER_INTERVAL,
-            ScheduleMode::Count(_) => REVISION_MODE_INTERVAL,
+            CompactionScheduleMode::Time { retention, .. } => {
+                interval(*retention) / SAMPLES_PER_INTERVAL
+            }
+            CompactionScheduleMode::Count(_) => REVISION_MODE_INTERVAL,
         }
     }
 
     /// Records a sample of the current revision. Call it once per sample interval, before sleeping.
     pub(super) fn record_revision(&mut self, revision: i64) {
         let pause = self.sample_interval();
-        if let ScheduleMode::Time {
+        if let CompactionScheduleMode::Time {
             retention, samples, ..
         } = &mut self.mode
         {
@@ -87,7 +89,7 @@ impl CompactionSchedule {
     /// the current revision as `newest`.
     pub(super) fn due(&mut self, now: Duration, newest: i64) -> Option<i64> {
         let revision = match &mut self.mode {
-            ScheduleMode::Time {
+            CompactionScheduleMode::Time {
                 retention,
                 samples,
                 since,
@@ -100,7 +102,7 @@ impl CompactionSchedule {
                 *wait = interval(*retention);
                 oldest
             }
-            ScheduleMode::Count(count) => newest.saturating_sub(*count),
+            CompactionScheduleMode::Count(count) => newest.saturating_sub(*count),
         };
         let revision = if planted(Bug::AutoCompactionA) {
             newest
@@ -114,7 +116,7 @@ impl CompactionSchedule {
     /// other request.
     pub(super) fn done(&mut self, now: Duration, revision: i64) {
         self.compacted = revision;
-        if let ScheduleMode::Time { since, .. } = &mut self.mode {
+        if let CompactionScheduleMode::Time { since, .. } = &mut self.mode {
             *since = now;
         }
     }
@@ -196,13 +198,13 @@ mod tests {
     }
 
     #[test]
-    fn failed_compaction_is_retried_after_one_sample_interval() {
+    fn failed_auto_compaction_is_retried_at_the_next_revision_sample() {
         let found = compactions(keep(10), 22, |m| 100 + m, |_| true, |at| at > 11);
         assert_eq!(found, [(10, 100), (11, 100), (12, 101), (22, 111)]);
     }
 
     #[test]
-    fn new_leader_uses_samples_taken_as_follower() {
+    fn new_leader_compacts_using_revisions_it_recorded_as_follower() {
         let found = compactions(keep(10), 47, |m| 100 + m, |at| at >= 36, |_| true);
         assert_eq!(found, [(36, 125), (46, 135)]);
         // A member that has just started has no sample that is old enough.
@@ -211,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn revision_mode_keeps_the_configured_number_of_revisions() {
+    fn revision_mode_compaction_keeps_the_configured_number_of_revisions() {
         let each_minute = |minute| 1 + 10 * minute;
         let found = compactions(
             Retention::Revisions(60),

@@ -5,7 +5,7 @@
 //! Versions are removed from the store in revision order, which touches few pages and never removes a tombstone before
 //! the versions that it hides.
 
-use crate::state::{CompactionSweep, KvRevision, State, Write};
+use crate::state::{CompactionSweep, KvRevision, State, StoreWrite};
 use std::collections::BTreeSet;
 use tokio::sync::oneshot;
 
@@ -19,12 +19,12 @@ const ROWS_PER_SYNC: usize = if cfg!(simulated) { 24 } else { 10_000 };
 
 /// Removes the key versions that compactions have made obsolete, in bounded steps.
 #[derive(Default)]
-pub(in crate::node) struct Sweeper {
+pub(in crate::node) struct CompactionSweeper {
     /// Highest compacted revision whose obsolete key versions have all been removed from the store.
     completed: i64,
     sweep: Option<CompactionSweep>,
     /// Key versions that have been removed from the in-memory key index, but not yet from the store.
-    stored: BTreeSet<KvRevision>,
+    pending_removals: BTreeSet<KvRevision>,
     /// Number of key versions removed from the store since the last disk sync.
     unsynced: usize,
     /// Number of store rows that applied log entries have written since the last compaction step.
@@ -34,19 +34,19 @@ pub(in crate::node) struct Sweeper {
 }
 
 /// Result of one step of background compaction: the store changes that the event loop must carry out.
-pub(in crate::node) struct SweepStep {
+pub(in crate::node) struct CompactionSweepStep {
     /// Number of key versions examined or removed.
     pub(in crate::node) rows: usize,
     /// Whether this step removes anything from the key index or the store. If so, the memory or disk space is freed
     /// only once readers drop their older state snapshots.
     pub(in crate::node) frees: bool,
     /// Deletions to write to the store.
-    pub(in crate::node) writes: Vec<Write>,
+    pub(in crate::node) writes: Vec<StoreWrite>,
     /// Whether the store must be synced after the deletions.
     pub(in crate::node) sync: bool,
 }
 
-impl Sweeper {
+impl CompactionSweeper {
     /// Whether `state` has been compacted to a revision whose obsolete key versions are not all removed yet.
     pub(in crate::node) fn has_work(&self, state: &State) -> bool {
         state.meta().compact_revision > self.completed
@@ -62,27 +62,27 @@ impl Sweeper {
 
     /// Restarts the removal of compacted key versions after a raft snapshot has replaced the key index and the store.
     pub(in crate::node) fn reset(&mut self) {
-        *self = Sweeper {
+        *self = CompactionSweeper {
             waiters: std::mem::take(&mut self.waiters),
-            ..Sweeper::default()
+            ..CompactionSweeper::default()
         };
     }
 
     /// Removes a bounded number of compacted key versions from the key index of `state`, and returns the deletions to
     /// write to the store.
-    pub(in crate::node) fn step(&mut self, state: &mut State) -> SweepStep {
+    pub(in crate::node) fn step(&mut self, state: &mut State) -> CompactionSweepStep {
         // A version costs one unit in the index and one in the store.
         let limit = STEP_ROWS + 2 * std::mem::take(&mut self.written);
         let mut budget = limit;
         let sweep = self.sweep.get_or_insert_with(|| state.begin_sweep());
         let removed = state.sweep(sweep, &mut budget);
         let has_removed = !removed.is_empty();
-        self.stored.extend(removed);
+        self.pending_removals.extend(removed);
         // Budget is left over only once the pass over the index is done.
-        let oldest = std::iter::from_fn(|| self.stored.pop_first()).take(budget);
-        let writes: Vec<Write> = oldest.map(Write::KvGone).collect();
+        let oldest = std::iter::from_fn(|| self.pending_removals.pop_first()).take(budget);
+        let writes: Vec<StoreWrite> = oldest.map(StoreWrite::KvGone).collect();
         self.unsynced += writes.len();
-        let is_done = sweep.is_done() && self.stored.is_empty();
+        let is_done = sweep.is_done() && self.pending_removals.is_empty();
         if is_done {
             self.completed = sweep.revision();
             self.sweep = None;
@@ -92,7 +92,7 @@ impl Sweeper {
         if sync || is_done {
             self.unsynced = 0;
         }
-        SweepStep {
+        CompactionSweepStep {
             rows: limit - budget + writes.len(),
             frees: has_removed || !writes.is_empty(),
             writes,

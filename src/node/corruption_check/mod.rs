@@ -6,12 +6,12 @@
 //! costs one small RPC per member and reads no data.
 
 use super::event::LoopEvent;
-use super::{Node, NodeError, View};
+use super::{Node, NodeError, ReadView};
 use crate::config::CorruptionCheckConfig;
 use crate::node::peer::timeouts::PeerTimeouts;
 use crate::pb::gatehousepb::DigestRequest;
 use crate::pb::gatehousepb::peer_client::PeerClient;
-use crate::platform::{ClientTls, ValueSetter, addresses_in};
+use crate::platform::{ClientTls, WatchedValueSetter, addresses_in};
 use crate::state::{Alarm, MemberRecord, MemberRole};
 use std::collections::{BTreeMap, BTreeSet};
 use tokio::time::{Instant, sleep};
@@ -24,7 +24,7 @@ pub struct CorruptionChecker {
 }
 
 /// State hashes (digests) that the members reported for one applied index during a corruption check.
-struct DigestReports {
+struct StateDigestReports {
     index: u64,
     /// Digest of each member that responded, including this one, by id.
     digests: BTreeMap<u64, u64>,
@@ -39,7 +39,7 @@ impl CorruptionChecker {
 
     /// Runs the configured corruption checks for as long as the member runs. If the check at startup is enabled,
     /// `verified` is set once that check passes. If the check fails, `verified` stays unset and the member stops.
-    pub async fn run(self, verified: ValueSetter<bool>) {
+    pub async fn run(self, verified: WatchedValueSetter<bool>) {
         let CorruptionCheckConfig { at_start, every } = self.node.config().comparisons;
         if at_start {
             if !self.run_startup_check().await {
@@ -130,7 +130,7 @@ impl CorruptionChecker {
     /// Asks all started members for their state hash at the applied index of `view`. Each member gets three election
     /// timeouts to connect and reach that index. Returns `None` if this member no longer has its own hash for the
     /// index.
-    async fn collect_digests(&self, view: &View) -> Option<DigestReports> {
+    async fn collect_digests(&self, view: &ReadView) -> Option<StateDigestReports> {
         let (own, index) = (self.node.member_id(), view.applied_index());
         let started = |(_, member): &(u64, &MemberRecord)| !member.name.is_empty();
         let others = view.state.members().filter(started);
@@ -155,7 +155,7 @@ impl CorruptionChecker {
                 digests.insert(id, digest);
             }
         }
-        Some(DigestReports {
+        Some(StateDigestReports {
             index,
             digests,
             voters,
@@ -189,7 +189,7 @@ enum CorruptionStatus {
     Diverged(Vec<u64>),
 }
 
-impl DigestReports {
+impl StateDigestReports {
     fn is_majority(&self, voters: usize) -> bool {
         voters > self.voters.len() / 2
     }
@@ -258,9 +258,9 @@ mod tests {
 
     /// Builds a test input in which members 1, 2 and so on report the state hashes in `digests`. A hash of 0 means that
     /// the member did not respond. The first `voters` members are voters.
-    fn digest_reports(voters: u64, digests: &[u64]) -> DigestReports {
+    fn digest_reports(voters: u64, digests: &[u64]) -> StateDigestReports {
         let digests = (1..).zip(digests.iter().copied());
-        DigestReports {
+        StateDigestReports {
             index: 9,
             digests: digests.filter(|(_, digest)| *digest > 0).collect(),
             voters: (1..=voters).collect(),
@@ -268,7 +268,7 @@ mod tests {
     }
 
     #[test]
-    fn members_that_differ_from_the_quorum_are_suspects() {
+    fn members_whose_state_hash_differs_from_quorum_are_suspected_corrupt() {
         for (voters, digests, suspects, is_inconclusive) in [
             (1, &[7][..], &[][..], false),
             (3, &[7, 7, 7], &[], false),
@@ -290,7 +290,7 @@ mod tests {
     }
 
     #[test]
-    fn startup_check_passes_with_a_matching_quorum_and_fails_if_none_is_possible() {
+    fn startup_corruption_check_passes_if_quorum_agrees_and_fails_if_it_cannot() {
         for (voters, digests, status) in [
             (1, &[7][..], CorruptionStatus::Consistent),
             (3, &[7, 7, 0], CorruptionStatus::Consistent),

@@ -17,11 +17,11 @@ impl EventLoop {
         while self.is_sweeping() {
             self.sweep().await?;
         }
-        let mut succeeded = self.rebuild().await?;
+        let mut succeeded = self.defragment_once().await?;
         // A large value that fitted into no gap keeps the file long. A second pass moves it into the space that other
         // values have vacated.
         if succeeded && self.applier.storage.has_large_gaps() {
-            succeeded = self.rebuild().await?;
+            succeeded = self.defragment_once().await?;
         }
         self.is_defragmenting.set(false);
         for caller in callers {
@@ -35,7 +35,7 @@ impl EventLoop {
     ///
     /// The published read view (the state snapshot that serves reads) keeps its large values from being freed. This
     /// function therefore publishes a new read view after each step that frees such values.
-    async fn rebuild(&mut self) -> Result<bool, MemberError> {
+    async fn defragment_once(&mut self) -> Result<bool, MemberError> {
         self.applier.sync_store().await?;
         self.publish(ApplyResults::republish()).await?;
         charge_rows(self.raft.raft.id, self.applier.state.key_count()).await;

@@ -2,7 +2,7 @@
 //! checks that a membership change is safe before appending it to the log.
 
 use super::EventLoop;
-use crate::node::conf_change::{AppendResult, ProposalRejection, conf_change};
+use crate::node::conf_change::{ProposalAcceptance, ProposalRejection, conf_change};
 use crate::node::failure::MemberError;
 use crate::observer::ObservedEvent;
 use crate::planted::{Bug, planted};
@@ -18,26 +18,26 @@ use std::sync::atomic::Ordering;
 
 /// Fraction of the leader's log that a learner must have replicated before it can be promoted, in tenths (90 %, as in
 /// etcd).
-const READY_TENTHS: u64 = 9;
+const LEARNER_READY_TENTHS: u64 = 9;
 
 impl EventLoop {
     /// Appends a membership change to the leader's log. The change is not appended if another one is pending, or if it
     /// is unsafe because members are unreachable or a learner lags.
-    pub(super) fn append_change(&mut self, entry: &Bytes) -> AppendResult {
+    pub(super) fn append_membership_change(&mut self, entry: &Bytes) -> ProposalAcceptance {
         let command = entry::decode(entry).expect("only decodable entries are proposed");
         let change = conf_change(&command.op).expect("the caller passes only membership changes");
         // Raft would replace a second pending change with an empty entry. A removed leader must not accept further
         // changes.
         let is_removed = self.applier.state.is_removed(self.raft.raft.id);
         if is_removed || self.raft.raft.has_pending_conf() {
-            return AppendResult::Dropped;
+            return ProposalAcceptance::Dropped;
         }
         // An unauthorised caller must get the permission error from apply, and learn nothing about the members' health.
         let state = &self.applier.state;
         if state.permit(&command.caller, &command.op).is_ok()
             && let Some(rejection) = self.rejection_reason(&command.op)
         {
-            return AppendResult::Rejected(rejection);
+            return ProposalAcceptance::Rejected(rejection);
         }
         let change = ConfChangeV2 {
             context: entry.clone(),
@@ -52,8 +52,8 @@ impl EventLoop {
         message.from = self.raft.raft.id;
         message.set_entries(vec![entry].into());
         match self.raft.step(message) {
-            Ok(()) => AppendResult::Accepted,
-            Err(_) => AppendResult::Dropped,
+            Ok(()) => ProposalAcceptance::Accepted,
+            Err(_) => ProposalAcceptance::Dropped,
         }
     }
 
@@ -82,7 +82,7 @@ impl EventLoop {
     /// Publishes the applied index if this member is the leader and the only member of its cluster, and 0 otherwise.
     /// Reads use this index to skip the ReadIndex request. Must run before the applied log entries become visible to
     /// reads.
-    pub(super) fn publish_sole_index(&self) {
+    pub(super) fn publish_sole_member_index(&self) {
         let (raft, state) = (&self.raft.raft, &self.applier.state);
         let meta = state.meta();
         let is_sole = raft.state == StateRole::Leader
@@ -94,7 +94,7 @@ impl EventLoop {
 
     /// Checks, in simulations, that raft's membership configuration equals the one that a restart would load, and
     /// reports the result to the observer. Skipped for a removed member, which never restarts.
-    pub(super) fn compare_members(&self) {
+    pub(super) fn check_raft_membership(&self) {
         if self.applier.state.is_removed(self.raft.raft.id) {
             return;
         }
@@ -134,7 +134,7 @@ impl EventLoop {
 
     /// Returns the best voter to transfer leadership to, if this member is the leader. Prefers a responsive voter, and
     /// then the one with the longest log.
-    pub(super) fn successor(&self) -> Option<u64> {
+    pub(super) fn best_transferee(&self) -> Option<u64> {
         let raft = &self.raft.raft;
         if raft.state != StateRole::Leader {
             return None;
@@ -157,6 +157,6 @@ impl EventLoop {
         else {
             return false;
         };
-        learner_index * 10 < leader_index * READY_TENTHS
+        learner_index * 10 < leader_index * LEARNER_READY_TENTHS
     }
 }

@@ -10,24 +10,24 @@ mod sweep;
 pub(super) use propose::APPEND_BYTES_MAX;
 
 use super::apply::{Applier, ApplyResults};
-use super::barriers::ReadBarriers;
-use super::compaction::sweeper::Sweeper;
+use super::barriers::ReadIndexBatcher;
+use super::compaction::sweeper::CompactionSweeper;
 use super::event::{ForwardedProposal, LoopEvent};
 use super::failure::MemberError;
-use super::lease::LeaseKeeper;
+use super::lease::LeaseExpirer;
 use super::log::RaftLogStore;
 use super::peer::PeerTransport;
 use super::peer::guard;
 use super::proposal::{Proposal, ProposalTracker};
 use super::snapshot::inbox::SnapshotInbox;
-use super::ticker::Ticker;
-use super::token::TokenKeeper;
-use super::versions::keeper::VersionKeeper;
+use super::ticker::RaftTicker;
+use super::token::TokenLifetimeManager;
+use super::versions::keeper::ClusterVersionUpgrader;
 use super::versions::required_version_for_internal;
-use super::{NodeStatus, View, Watches};
+use super::{NodeStatus, OpenWatches, ReadView};
 use crate::metrics::MemberMetrics;
 use crate::observer::{ObservedEvent, Observer};
-use crate::platform::{ValueSetter, charge_rows};
+use crate::platform::{WatchedValueSetter, charge_rows};
 use crate::window::{self, DelayWindow};
 use raft::eraftpb::{Entry, Message, MessageType};
 use raft::{INVALID_ID, RawNode, SnapshotStatus, StateRole};
@@ -44,22 +44,22 @@ pub(super) struct EventLoop {
     pub(super) raft: RawNode<RaftLogStore>,
     pub(super) applier: Applier,
     pub(super) proposals: ProposalTracker,
-    pub(super) barriers: ReadBarriers,
+    pub(super) barriers: ReadIndexBatcher,
     pub(super) inbox: SnapshotInbox,
     pub(super) peers: PeerTransport,
-    pub(super) ticker: Ticker,
-    pub(super) token_keeper: TokenKeeper,
-    pub(super) lease_keeper: LeaseKeeper,
-    pub(super) version_keeper: VersionKeeper,
-    pub(super) watches: Arc<Watches>,
+    pub(super) ticker: RaftTicker,
+    pub(super) token_keeper: TokenLifetimeManager,
+    pub(super) lease_keeper: LeaseExpirer,
+    pub(super) version_keeper: ClusterVersionUpgrader,
+    pub(super) watches: Arc<OpenWatches>,
     pub(super) queue: mpsc::Receiver<LoopEvent>,
     pub(super) stop: watch::Receiver<bool>,
     pub(super) observer: Arc<dyn Observer>,
-    pub(super) view: ValueSetter<Arc<View>>,
+    pub(super) view: WatchedValueSetter<Arc<ReadView>>,
     pub(super) status: watch::Sender<NodeStatus>,
     pub(super) metrics: Arc<MemberMetrics>,
     /// Whether the store is being defragmented.
-    pub(super) is_defragmenting: ValueSetter<bool>,
+    pub(super) is_defragmenting: WatchedValueSetter<bool>,
     /// In a single-member cluster, the applied index that linearizable reads use instead of a ReadIndex. It is 0 in
     /// other clusters.
     pub(super) sole_index: Arc<AtomicU64>,
@@ -88,7 +88,7 @@ pub(super) struct DeferredWork {
     /// Index up to which the log is to be truncated.
     truncate_up_to: Option<u64>,
     /// Background removal of the key versions that compactions made obsolete.
-    sweeper: Sweeper,
+    sweeper: CompactionSweeper,
 }
 
 impl EventLoop {
@@ -191,7 +191,7 @@ impl EventLoop {
                 }
             }
             LoopEvent::HandOver(caller) => {
-                let successor = self.successor();
+                let successor = self.best_transferee();
                 if let Some(id) = successor {
                     self.raft.transfer_leader(id);
                 }
@@ -260,7 +260,10 @@ impl EventLoop {
             let is_leader = self.raft.raft.state == StateRole::Leader;
             if is_leader && message.get_msg_type() == MessageType::MsgReadIndex {
                 for request in message.mut_entries().iter_mut() {
-                    request.data = self.barriers.stamp(&request.data).into();
+                    request.data = self
+                        .barriers
+                        .context_for_follower_request(&request.data)
+                        .into();
                 }
             }
             // Raft rejects stale or unexpected messages, which are normal on a network.
@@ -292,7 +295,7 @@ impl EventLoop {
         }
         self.observe_role();
         for read in ready.take_read_states() {
-            self.barriers.answered(&read.request_ctx, read.index);
+            self.barriers.handle_response(&read.request_ctx, read.index);
         }
         // A leader sends appends before it has synced them itself, so that all members write in parallel. This is safe
         // because it counts its own copy towards the quorum only after `advance`.
@@ -354,7 +357,7 @@ impl EventLoop {
         charge_rows(self.raft.raft.id, rows).await;
         self.apply_conf_changes(&results.conf_changes)?;
         if cfg!(simulated) && results.members_decided {
-            self.compare_members();
+            self.check_raft_membership();
         }
         // Publish before responding, so that a caller sees its own write in every later view.
         self.publish(results).await
@@ -365,7 +368,7 @@ impl EventLoop {
             return Ok(());
         }
         let term = self.raft.raft.term;
-        self.publish_sole_index();
+        self.publish_sole_member_index();
         self.token_keeper.applied(&self.applier.state);
         self.token_keeper
             .planted_wait_for_login_queue(&results.effects)
@@ -382,13 +385,17 @@ impl EventLoop {
         let state = self.applier.state.clone();
         let index = state.meta().applied_index;
         let values = self.applier.storage.reader()?;
-        let view = Arc::new(View {
+        let view = Arc::new(ReadView {
             state,
             term,
             values,
         });
-        self.watches
-            .announce(results.effects, results.installed, view, &self.view);
+        self.watches.queue_changes_and_publish(
+            results.effects,
+            results.installed,
+            view,
+            &self.view,
+        );
         self.observer.observe(ObservedEvent::Published { index });
         // Update the size first, so that the quota check of the caller's next write includes this write.
         self.publish_status();

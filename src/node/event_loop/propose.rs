@@ -1,7 +1,7 @@
 //! Passes pending proposals to raft, or forwards them to the leader.
 
 use super::EventLoop;
-use crate::node::conf_change::{AppendResult, ProposalRejection};
+use crate::node::conf_change::{ProposalAcceptance, ProposalRejection};
 use crate::node::event::ForwardedProposal;
 use crate::node::versions::needs_newer_cluster;
 use crate::planted::{Bug, planted};
@@ -22,7 +22,7 @@ impl EventLoop {
             return;
         }
         for ForwardedProposal { answer, .. } in self.forwarded.drain(..) {
-            let _ = answer.send(AppendResult::Dropped);
+            let _ = answer.send(ProposalAcceptance::Dropped);
         }
         let leader = self.raft.raft.leader_id;
         if leader != INVALID_ID {
@@ -40,7 +40,7 @@ impl EventLoop {
             if needs_newer_cluster(proposal.required_version, &self.applier.state) {
                 self.report_append_result(
                     origin,
-                    AppendResult::Rejected(ProposalRejection::OlderMembers),
+                    ProposalAcceptance::Rejected(ProposalRejection::OlderMembers),
                     term,
                 );
             } else {
@@ -56,7 +56,9 @@ impl EventLoop {
         } in std::mem::take(&mut self.forwarded)
         {
             if expected == term && needs_newer_cluster(required_version, &self.applier.state) {
-                let _ = answer.send(AppendResult::Rejected(ProposalRejection::OlderMembers));
+                let _ = answer.send(ProposalAcceptance::Rejected(
+                    ProposalRejection::OlderMembers,
+                ));
             } else if expected == term || planted(Bug::ForwardedInAnyTerm) {
                 self.append_to(
                     &mut batch,
@@ -66,7 +68,7 @@ impl EventLoop {
                     term,
                 );
             } else {
-                let _ = answer.send(AppendResult::Dropped);
+                let _ = answer.send(ProposalAcceptance::Dropped);
             }
         }
         self.append_batch(batch, term);
@@ -82,7 +84,7 @@ impl EventLoop {
     ) {
         if is_conf_change {
             self.append_batch(std::mem::take(batch), term);
-            let appended = self.append_change(&entry);
+            let appended = self.append_membership_change(&entry);
             self.report_append_result(origin, appended, term);
             return;
         }
@@ -107,8 +109,8 @@ impl EventLoop {
         message.set_entries(batch.entries.into());
         // Raft drops the whole batch if too much is uncommitted, so none of it was appended.
         let appended = match self.raft.step(message) {
-            Ok(()) => AppendResult::Accepted,
-            Err(_) => AppendResult::Dropped,
+            Ok(()) => ProposalAcceptance::Accepted,
+            Err(_) => ProposalAcceptance::Dropped,
         };
         for origin in batch.origins {
             self.report_append_result(origin, appended, term);
@@ -116,13 +118,18 @@ impl EventLoop {
     }
 
     /// Reports to the proposer whether its entry was appended in `term`.
-    fn report_append_result(&mut self, origin: ProposalOrigin, appended: AppendResult, term: u64) {
+    fn report_append_result(
+        &mut self,
+        origin: ProposalOrigin,
+        appended: ProposalAcceptance,
+        term: u64,
+    ) {
         match (origin, appended) {
-            (ProposalOrigin::Local(_), AppendResult::Accepted) => {}
-            (ProposalOrigin::Local(request_id), AppendResult::Dropped) => {
+            (ProposalOrigin::Local(_), ProposalAcceptance::Accepted) => {}
+            (ProposalOrigin::Local(request_id), ProposalAcceptance::Dropped) => {
                 self.proposals.mark_dropped(request_id, term)
             }
-            (ProposalOrigin::Local(request_id), AppendResult::Rejected(hindrance)) => {
+            (ProposalOrigin::Local(request_id), ProposalAcceptance::Rejected(hindrance)) => {
                 self.proposals.reject(request_id, hindrance);
             }
             (ProposalOrigin::Peer(answer), appended) => {
@@ -145,5 +152,5 @@ enum ProposalOrigin {
     /// A request handled by this member, identified by its request id.
     Local(u64),
     /// A peer that forwarded the proposal and waits for the result.
-    Peer(oneshot::Sender<AppendResult>),
+    Peer(oneshot::Sender<ProposalAcceptance>),
 }

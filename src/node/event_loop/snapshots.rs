@@ -103,7 +103,7 @@ impl EventLoop {
             .mut_store()
             .offers()
             .tick(self.peers.election_ticks());
-        self.inbox.keep_from(self.raft.raft.leader_id);
+        self.inbox.keep_if_sent_by(self.raft.raft.leader_id);
         let receiver_state = self.receiver_state();
         Ok(self.inbox.tick(receiver_state, &self.applier.storage)?)
     }

@@ -56,7 +56,7 @@ impl LeaseDeadlines {
         let deadline = match same_renewal {
             // A checkpoint does not move the deadline on a member that has seen the renewal itself.
             Some(known) => known.deadline,
-            None => now + time_left(&record),
+            None => now + recorded_remaining_time(&record),
         };
         self.set(id, TrackedLease { record, deadline });
     }
@@ -80,7 +80,7 @@ impl LeaseDeadlines {
     }
 
     /// Returns the remaining time of lease `id`, or `None` if the lease is unknown.
-    pub(in crate::node) fn left(&self, now: Duration, id: i64) -> Option<Duration> {
+    pub(in crate::node) fn remaining_time(&self, now: Duration, id: i64) -> Option<Duration> {
         let time = self.leases.get(&id)?;
         Some(time.deadline.saturating_sub(now))
     }
@@ -97,7 +97,7 @@ impl LeaseDeadlines {
             let seconds = i64::try_from(left.as_secs())
                 .ok()
                 .filter(|left| *left > 0)?;
-            (left + interval <= time_left(&time.record)).then_some((*id, seconds))
+            (left + interval <= recorded_remaining_time(&time.record)).then_some((*id, seconds))
         })
     }
 
@@ -114,7 +114,7 @@ impl LeaseDeadlines {
 }
 
 /// Returns the remaining time that the log records for a lease: its last checkpoint, or else its TTL.
-fn time_left(record: &LeaseRecord) -> Duration {
+fn recorded_remaining_time(record: &LeaseRecord) -> Duration {
     let seconds = if record.remaining_ttl > 0 {
         record.remaining_ttl
     } else {
@@ -154,25 +154,25 @@ mod tests {
         deadlines.applied(seconds(106), 8, record(5, 0, 3));
         assert_eq!(due(&deadlines, 110), [(7, 1)]);
         assert_eq!(due(&deadlines, 111), [(7, 1), (8, 3)]);
-        assert_eq!(deadlines.left(seconds(104), 7), Some(seconds(6)));
+        assert_eq!(deadlines.remaining_time(seconds(104), 7), Some(seconds(6)));
         deadlines.applied(seconds(111), 7, None);
         assert_eq!(due(&deadlines, 200), [(8, 3)]);
-        assert_eq!(deadlines.left(seconds(111), 7), None);
+        assert_eq!(deadlines.remaining_time(seconds(111), 7), None);
     }
 
     #[test]
-    fn checkpoint_sets_deadline_only_on_members_that_missed_the_renewal() {
+    fn lease_checkpoint_sets_deadline_only_on_members_that_missed_the_renewal() {
         let mut deadlines = LeaseDeadlines::default();
         deadlines.applied(seconds(0), 7, record(100, 0, 1));
         deadlines.applied(seconds(50), 7, record(100, 60, 1));
-        assert_eq!(deadlines.left(seconds(50), 7), Some(seconds(50)));
+        assert_eq!(deadlines.remaining_time(seconds(50), 7), Some(seconds(50)));
         let leases = BTreeMap::from([(7, record(100, 60, 1).unwrap())]);
         let started = LeaseDeadlines::restore(seconds(3), leases);
-        assert_eq!(started.left(seconds(3), 7), Some(seconds(60)));
+        assert_eq!(started.remaining_time(seconds(3), 7), Some(seconds(60)));
     }
 
     #[test]
-    fn new_leader_postpones_imminent_expiries() {
+    fn new_leader_postpones_imminent_lease_expiries() {
         let mut deadlines = LeaseDeadlines::default();
         deadlines.applied(seconds(0), 7, record(10, 0, 1));
         deadlines.applied(seconds(0), 8, record(20, 0, 2));
@@ -183,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn lease_is_checkpointed_once_per_interval() {
+    fn remaining_lease_ttl_is_checkpointed_once_per_interval() {
         let mut deadlines = LeaseDeadlines::default();
         deadlines.applied(seconds(0), 7, record(1000, 0, 1));
         deadlines.applied(seconds(0), 8, record(10, 0, 2));

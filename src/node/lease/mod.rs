@@ -5,10 +5,12 @@
 pub(in crate::node) mod deadlines;
 
 use crate::config::Config;
-use crate::node::proposal::internal::{InternalProposal, InternalProposalStatus, InternalProposer};
-use crate::node::proposal::{Proposal, RequestIds};
+use crate::node::proposal::internal::{
+    InternalProposalHandle, InternalProposalStatus, InternalProposer,
+};
+use crate::node::proposal::{Proposal, RequestIdGenerator};
 use crate::platform::Clock;
-use crate::state::v2::{self, V2};
+use crate::state::v2::{self, V2State};
 use crate::state::{LeaseRecord, Op, State};
 use deadlines::{ExpiredLease, LeaseDeadlines};
 use std::collections::BTreeMap;
@@ -28,20 +30,20 @@ const CHECKPOINTS_MAX: usize = 1000;
 /// Lease deadlines on this member's clock, shared between the event loop, which updates them, and the request handlers,
 /// which read them.
 #[derive(Debug)]
-pub(in crate::node) struct LeaseClock {
+pub(in crate::node) struct SharedLeaseDeadlines {
     clock: Clock,
     deadlines: Mutex<LeaseDeadlines>,
 }
 
-impl LeaseClock {
-    pub(in crate::node) fn new(clock: Clock, state: &State) -> LeaseClock {
+impl SharedLeaseDeadlines {
+    pub(in crate::node) fn new(clock: Clock, state: &State) -> SharedLeaseDeadlines {
         let deadlines = Mutex::new(LeaseDeadlines::restore(clock.mono(), state.leases()));
-        LeaseClock { clock, deadlines }
+        SharedLeaseDeadlines { clock, deadlines }
     }
 
     /// Returns the remaining time of lease `id` by this member's clock, or `None` if the lease is unknown.
-    pub(in crate::node) fn left(&self, id: i64) -> Option<Duration> {
-        self.deadlines().left(self.clock.mono(), id)
+    pub(in crate::node) fn remaining_time(&self, id: i64) -> Option<Duration> {
+        self.deadlines().remaining_time(self.clock.mono(), id)
     }
 
     fn deadlines(&self) -> MutexGuard<'_, LeaseDeadlines> {
@@ -53,31 +55,31 @@ impl LeaseClock {
 }
 
 /// Proposes lease expiries, lease checkpoints and the expiry of keys of the v2 API while this member is the leader.
-pub(in crate::node) struct LeaseKeeper {
-    clock: Arc<LeaseClock>,
+pub(in crate::node) struct LeaseExpirer {
+    clock: Arc<SharedLeaseDeadlines>,
     proposer: InternalProposer,
     /// Election timeout: the time that a client may need to find a new leader before it can renew.
-    election: Duration,
+    election_timeout: Duration,
     /// Term in which this member is the leader; `None` if it is not.
     leader_term: Option<u64>,
     /// Pending expiry proposals, by lease id.
-    expiries: BTreeMap<i64, (ExpiredLease, InternalProposal)>,
-    checkpoint: Option<InternalProposal>,
+    expiries: BTreeMap<i64, (ExpiredLease, InternalProposalHandle)>,
+    checkpoint: Option<InternalProposalHandle>,
     /// Pending proposal to expire keys of the v2 API. Such keys have their own expiry times instead of leases.
-    v2_expiry: Option<InternalProposal>,
+    v2_expiry: Option<InternalProposalHandle>,
     last_tick: Duration,
 }
 
-impl LeaseKeeper {
+impl LeaseExpirer {
     pub(in crate::node) fn new(
         config: &Config,
-        clock: &Arc<LeaseClock>,
-        request_ids: &Arc<RequestIds>,
-    ) -> LeaseKeeper {
-        LeaseKeeper {
+        clock: &Arc<SharedLeaseDeadlines>,
+        request_ids: &Arc<RequestIdGenerator>,
+    ) -> LeaseExpirer {
+        LeaseExpirer {
             clock: Arc::clone(clock),
             proposer: InternalProposer::new(config, request_ids),
-            election: config.election,
+            election_timeout: config.election,
             leader_term: None,
             expiries: BTreeMap::new(),
             checkpoint: None,
@@ -96,7 +98,7 @@ impl LeaseKeeper {
         self.expiries.clear();
         (self.checkpoint, self.v2_expiry) = (None, None);
         if term.is_some() {
-            let earliest = self.clock.clock.mono() + self.election;
+            let earliest = self.clock.clock.mono() + self.election_timeout;
             self.clock.deadlines().postpone_until(earliest);
         }
     }
@@ -123,7 +125,7 @@ impl LeaseKeeper {
     pub(in crate::node) fn tick(&mut self, state: &State) -> Vec<Proposal> {
         let now = self.clock.clock.mono();
         // After a process pause, skip one tick to first handle the renewals that arrived meanwhile.
-        let was_paused = self.last_tick + self.election < now;
+        let was_paused = self.last_tick + self.election_timeout < now;
         self.last_tick = now;
         if self.leader_term.is_none() || was_paused {
             return Vec::new();
@@ -136,13 +138,13 @@ impl LeaseKeeper {
 
     /// Returns a proposal to delete the expired keys of the v2 API, if there are any. Their expiry times are wall-clock
     /// times.
-    fn expire_v2_keys(&mut self, state: &V2) -> Option<Proposal> {
+    fn expire_v2_keys(&mut self, state: &V2State) -> Option<Proposal> {
         let now = self.clock.clock.unix_nanos();
         if state.next_expiry().is_none_or(|end| end > now) {
             return None;
         }
         if let Some(InternalProposalStatus::Pending) =
-            self.v2_expiry.as_mut().map(InternalProposal::status)
+            self.v2_expiry.as_mut().map(InternalProposalHandle::status)
         {
             return None;
         }
@@ -177,7 +179,7 @@ impl LeaseKeeper {
 
     fn propose_checkpoint(&mut self, now: Duration) -> Option<Proposal> {
         if let Some(InternalProposalStatus::Pending) =
-            self.checkpoint.as_mut().map(InternalProposal::status)
+            self.checkpoint.as_mut().map(InternalProposalHandle::status)
         {
             return None;
         }

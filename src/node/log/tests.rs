@@ -54,7 +54,7 @@ fn read(log: &RaftLogStore, low: u64, high: u64, max_bytes: Option<u64>) -> Vec<
 }
 
 #[test]
-fn entries_are_read_from_both_cache_and_store() {
+fn log_entries_are_read_from_both_cache_and_store() {
     let mut log = log();
     let size = TAIL_BYTES_MAX / 4;
     append(&mut log, entries(1..=10, 1, size));
@@ -71,7 +71,7 @@ fn entries_are_read_from_both_cache_and_store() {
 }
 
 #[test]
-fn tail_cache_stays_within_its_limits() {
+fn cache_of_newest_log_entries_stays_within_its_limits() {
     let mut log = log();
     for first in (1..20_000).step_by(1000) {
         append(&mut log, entries(first..=first + 999, 1, 10));
@@ -112,7 +112,7 @@ fn truncate(log: &mut RaftLogStore, applied: u64) -> Option<Range<u64>> {
 }
 
 #[test]
-fn log_is_truncated_at_snapshot_count_and_keeps_half_of_it() {
+fn log_is_truncated_after_snapshot_count_entries_and_keeps_half_as_many() {
     let mut log = log();
     append(&mut log, entries(1..=30, 1, 10));
     assert_eq!(truncate(&mut log, 10), None);
@@ -125,7 +125,7 @@ fn log_is_truncated_at_snapshot_count_and_keeps_half_of_it() {
 }
 
 #[test]
-fn truncated_entries_report_compacted_but_the_last_term_is_kept() {
+fn truncated_entries_are_reported_as_compacted_but_last_term_is_kept() {
     let mut log = log();
     append(&mut log, entries(1..=4, 1, 10));
     append(&mut log, entries(5..=5, 2, 10));
@@ -162,7 +162,7 @@ fn fully_truncated_log_accepts_new_entries() {
 }
 
 #[test]
-fn requested_truncation_happens_below_snapshot_count() {
+fn explicitly_requested_log_truncation_ignores_snapshot_count() {
     let mut log = log();
     append(&mut log, entries(1..=30, 1, 10));
     assert_eq!(truncate(&mut log, 4), None);
@@ -193,7 +193,7 @@ fn log_of_large_entries_is_truncated_by_size() {
 }
 
 #[test]
-fn large_truncation_is_split_into_batches() {
+fn large_log_truncation_is_split_into_batches() {
     let mut log = log();
     let last = 3 * TRUNCATED_ENTRIES_MAX;
     append(&mut log, entries(1..=last, 1, 0));

@@ -77,7 +77,7 @@ mod tests {
     use tonic::Status;
 
     #[test]
-    fn each_failure_is_logged_once_until_reconnected() {
+    fn each_peer_connection_failure_is_logged_once_until_reconnected() {
         let mut log = PeerConnectionLog::default();
         for _ in 0..3 {
             log.unreachable("n2", "refused".to_owned());

@@ -8,49 +8,49 @@ use tonic::metadata::{MetadataMap, MetadataValue};
 
 /// gRPC metadata key that says whether a stream is on the main or the heartbeat connection. A sender that sets this key
 /// also accepts empty keepalive frames in the response stream.
-const LANE: &str = "gatehouse-lane";
+const LANE_METADATA_KEY: &str = "gatehouse-lane";
 
 /// Kind of connection to a peer (its lane): the main connection, or the separate one for heartbeats.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum PeerLane {
+pub(super) enum PeerConnectionKind {
     /// Carries appends, votes, snapshots and forwarded proposals.
     Main,
     /// Carries heartbeats and ReadIndex messages.
     Heartbeat,
 }
 
-impl PeerLane {
+impl PeerConnectionKind {
     /// Returns the connection (main or heartbeat) that carries `message` when both are up.
-    pub(super) fn of_message(message: &Message) -> PeerLane {
+    pub(super) fn of_message(message: &Message) -> PeerConnectionKind {
         match message.get_msg_type() {
             MessageType::MsgHeartbeat
             | MessageType::MsgHeartbeatResponse
             | MessageType::MsgReadIndex
-            | MessageType::MsgReadIndexResp => PeerLane::Heartbeat,
-            _ => PeerLane::Main,
+            | MessageType::MsgReadIndexResp => PeerConnectionKind::Heartbeat,
+            _ => PeerConnectionKind::Main,
         }
     }
 
     /// Returns the kind of connection (main or heartbeat) that a stream's metadata names. Returns `None` if the sender
     /// runs an earlier release, which does not send this metadata.
-    pub(super) fn of_stream(metadata: &MetadataMap) -> Option<PeerLane> {
-        let is_heartbeat = metadata.get(LANE)? == PeerLane::Heartbeat.name();
+    pub(super) fn of_stream(metadata: &MetadataMap) -> Option<PeerConnectionKind> {
+        let is_heartbeat = metadata.get(LANE_METADATA_KEY)? == PeerConnectionKind::Heartbeat.name();
         Some(if is_heartbeat {
-            PeerLane::Heartbeat
+            PeerConnectionKind::Heartbeat
         } else {
-            PeerLane::Main
+            PeerConnectionKind::Main
         })
     }
 
     /// Adds the kind of connection (main or heartbeat) to the metadata of the request that opens a stream.
     pub(super) fn announce(self, metadata: &mut MetadataMap) {
-        metadata.insert(LANE, MetadataValue::from_static(self.name()));
+        metadata.insert(LANE_METADATA_KEY, MetadataValue::from_static(self.name()));
     }
 
     fn name(self) -> &'static str {
         match self {
-            PeerLane::Main => "main",
-            PeerLane::Heartbeat => "heartbeat",
+            PeerConnectionKind::Main => "main",
+            PeerConnectionKind::Heartbeat => "heartbeat",
         }
     }
 }

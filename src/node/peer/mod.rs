@@ -17,7 +17,7 @@ pub(in crate::node) mod timeouts;
 use crate::config::Config;
 use crate::message_hooks::{self, MessageFate, MessageInfo, ObservedMessageId, PeerRpcId};
 use crate::metrics::{MemberMetrics, PeerMetrics};
-use crate::node::conf_change::AppendResult;
+use crate::node::conf_change::ProposalAcceptance;
 use crate::node::event::LoopEvent;
 use crate::node::handle::SharedNodeState;
 use crate::node::proposal::OutgoingProposal;
@@ -28,10 +28,10 @@ use crate::pb::gatehousepb::peer_client::PeerClient;
 use crate::planted::{Bug, planted};
 use crate::platform::{Channel, ClientTls, Clock, address_in, addresses_in, is_unsent};
 use crate::state::{MemberRecord, Version};
-use lane::PeerLane;
+use lane::PeerConnectionKind;
 use message_info::summarise_message;
 use raft::eraftpb::{Message, MessageType};
-use repeated_append::{RepeatedAppends, entry_bytes};
+use repeated_append::{RepeatedAppendFilter, entry_bytes};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -57,7 +57,7 @@ pub(in crate::node) struct PeerTransport {
     timeouts: PeerTimeouts,
     /// This member's peer URL.
     own_url: String,
-    links: BTreeMap<u64, PeerLink>,
+    links: BTreeMap<u64, PeerConnectionState>,
     events: mpsc::Sender<LoopEvent>,
     clock: Clock,
     metrics: Arc<MemberMetrics>,
@@ -67,7 +67,7 @@ pub(in crate::node) struct PeerTransport {
     cluster_version: Arc<AtomicU32>,
 }
 
-struct PeerLink {
+struct PeerConnectionState {
     /// Addresses of the peer. Any of them may be used.
     addresses: Vec<String>,
     metrics: Arc<PeerMetrics>,
@@ -76,7 +76,7 @@ struct PeerLink {
     heartbeats: Option<PeerOutbox>,
     /// Bytes of log entries sent to the peer since the last tick.
     tick_bytes: usize,
-    appends: RepeatedAppends,
+    appends: RepeatedAppendFilter,
     /// Send time of the oldest unanswered heartbeat.
     heartbeat_sent_at: Option<Duration>,
     /// Task of the snapshot transfer in progress, if any.
@@ -179,11 +179,11 @@ impl PeerTransport {
             return;
         }
         let metrics = self.metrics.peers.register(id);
-        let link = PeerLink {
-            main: self.spawn_stream(id, &addresses, PeerLane::Main, &metrics),
+        let link = PeerConnectionState {
+            main: self.spawn_stream(id, &addresses, PeerConnectionKind::Main, &metrics),
             heartbeats: None,
             tick_bytes: 0,
-            appends: RepeatedAppends::default(),
+            appends: RepeatedAppendFilter::default(),
             addresses,
             metrics,
             heartbeat_sent_at: None,
@@ -210,7 +210,7 @@ impl PeerTransport {
             return;
         }
         let (addresses, metrics) = (link.addresses.clone(), Arc::clone(&link.metrics));
-        let outbox = self.spawn_stream(id, &addresses, PeerLane::Heartbeat, &metrics);
+        let outbox = self.spawn_stream(id, &addresses, PeerConnectionKind::Heartbeat, &metrics);
         self.links
             .entry(id)
             .and_modify(|link| link.heartbeats = Some(outbox));
@@ -220,7 +220,7 @@ impl PeerTransport {
         &self,
         id: u64,
         addresses: &[String],
-        lane: PeerLane,
+        lane: PeerConnectionKind,
         metrics: &Arc<PeerMetrics>,
     ) -> PeerOutbox {
         let peer_name = format!("{id:x} ({})", addresses.join(", "));
@@ -284,7 +284,7 @@ impl PeerTransport {
     pub(in crate::node) fn mark_unreachable(&mut self, id: u64) {
         if let Some(link) = self.links.get_mut(&id) {
             link.silent_ticks = u32::MAX;
-            link.appends = RepeatedAppends::default();
+            link.appends = RepeatedAppendFilter::default();
             link.heartbeat_sent_at = None;
         }
     }
@@ -388,7 +388,9 @@ impl PeerTransport {
 
     /// Aborts all snapshot transfers. The event loop receives no [`LoopEvent::SnapshotSent`] for them.
     pub(in crate::node) fn end_transfers(&mut self) {
-        self.links.values_mut().for_each(PeerLink::end_transfer);
+        self.links
+            .values_mut()
+            .for_each(PeerConnectionState::end_transfer);
     }
 
     /// Forwards proposals to `leader`, which may append them only in `term`. The event loop receives a
@@ -457,19 +459,21 @@ impl PeerTransport {
             if let Some(last) = proposals.iter().map(|queued| queued.deadline).max() {
                 request.set_timeout(last.saturating_duration_since(Instant::now()));
             }
-            let appended: Vec<AppendResult> = match client.propose(request).await {
+            let appended: Vec<ProposalAcceptance> = match client.propose(request).await {
                 Ok(response) => {
                     let entries = response.into_inner().entries;
-                    entries.into_iter().map(AppendResult::from).collect()
+                    entries.into_iter().map(ProposalAcceptance::from).collect()
                 }
-                Err(status) if is_unsent(&status) => vec![AppendResult::Dropped; proposals.len()],
+                Err(status) if is_unsent(&status) => {
+                    vec![ProposalAcceptance::Dropped; proposals.len()]
+                }
                 Err(_) => return,
             };
             for (proposal, appended) in proposals.iter().zip(appended) {
                 let rejection = match appended {
-                    AppendResult::Accepted => continue,
-                    AppendResult::Dropped => None,
-                    AppendResult::Rejected(rejection) => Some(rejection),
+                    ProposalAcceptance::Accepted => continue,
+                    ProposalAcceptance::Dropped => None,
+                    ProposalAcceptance::Rejected(rejection) => Some(rejection),
                 };
                 let event = LoopEvent::NotAppended {
                     request_id: proposal.request_id,
@@ -483,12 +487,12 @@ impl PeerTransport {
     }
 }
 
-impl PeerLink {
+impl PeerConnectionState {
     /// Returns the send queue for `message`: that of the heartbeat connection or that of the main connection. While the
     /// heartbeat connection is down, all messages use the main connection.
     fn mailbox(&self, message: &Message) -> &mpsc::Sender<(Message, ObservedMessageId)> {
         let is_usable = |outbox: &&PeerOutbox| {
-            PeerLane::of_message(message) == PeerLane::Heartbeat
+            PeerConnectionKind::of_message(message) == PeerConnectionKind::Heartbeat
                 && outbox.version.load(Ordering::Relaxed) != NO_VERSION
         };
         let heartbeats = self.heartbeats.as_ref().filter(is_usable);
@@ -512,7 +516,7 @@ impl PeerLink {
     }
 }
 
-impl Drop for PeerLink {
+impl Drop for PeerConnectionState {
     fn drop(&mut self) {
         self.end_transfer();
     }

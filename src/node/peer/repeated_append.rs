@@ -9,21 +9,23 @@ use raft::eraftpb::{Message, MessageType};
 
 /// Minimum size of the entries in an append message, in bytes, for repeats of that message to be sent without entries.
 /// For a smaller append, resending the entries costs less than an extra round trip.
-const BYTES_MIN: usize = 512;
+const LARGE_APPEND_BYTES_MIN: usize = 512;
 
 /// Tracks the last large append message that a follower has not answered yet, so that repeats of it can be sent without
 /// entries.
 #[derive(Debug, Default)]
-pub(super) struct RepeatedAppends {
+pub(super) struct RepeatedAppendFilter {
     /// Term and previous log index of the append message that the follower has not answered yet.
     unanswered: Option<(u64, u64)>,
 }
 
-impl RepeatedAppends {
+impl RepeatedAppendFilter {
     /// Strips the log entries from the outgoing `message` if it repeats an append that the follower has not answered
     /// yet.
     pub(super) fn filter(&mut self, message: &mut Message) {
-        if message.get_msg_type() != MessageType::MsgAppend || entry_bytes(message) < BYTES_MIN {
+        if message.get_msg_type() != MessageType::MsgAppend
+            || entry_bytes(message) < LARGE_APPEND_BYTES_MIN
+        {
             return;
         }
         let position = (message.term, message.index);
@@ -59,10 +61,10 @@ mod tests {
         message
     }
 
-    fn is_sent_in_full(appends: &mut RepeatedAppends, index: u64) -> bool {
+    fn is_sent_in_full(appends: &mut RepeatedAppendFilter, index: u64) -> bool {
         let mut append = message(MessageType::MsgAppend, index, false);
         append.entries.push(Entry {
-            data: vec![0; BYTES_MIN].into(),
+            data: vec![0; LARGE_APPEND_BYTES_MIN].into(),
             ..Entry::default()
         });
         appends.filter(&mut append);
@@ -70,7 +72,7 @@ mod tests {
     }
 
     #[test]
-    fn append_is_resent_in_full_only_after_a_response() {
+    fn large_append_is_resent_with_its_entries_only_after_a_response() {
         for (index, reject, is_response) in [
             (7, false, true),
             (8, false, true),
@@ -78,7 +80,7 @@ mod tests {
             (6, false, false),
             (9, true, false),
         ] {
-            let mut appends = RepeatedAppends::default();
+            let mut appends = RepeatedAppendFilter::default();
             assert!(is_sent_in_full(&mut appends, 7));
             assert!(!is_sent_in_full(&mut appends, 7));
             appends.received(&message(MessageType::MsgAppendResponse, index, reject));

@@ -1,14 +1,14 @@
 //! The gRPC service for peers. Members of a cluster trust each other but still validate their input: anything that
 //! cannot be decoded, or is not addressed to this member, is rejected or dropped here.
 
-use super::lane::PeerLane;
+use super::lane::PeerConnectionKind;
 use super::timeouts::PeerTimeouts;
 use crate::config::{Config, REQUEST_BYTES_MAX};
 use crate::message_hooks::{self, PeerRpcId};
 use crate::metrics::MemberMetrics;
-use crate::node::View;
-use crate::node::conf_change::{AppendResult, conf_change};
-use crate::node::digests::Digests;
+use crate::node::ReadView;
+use crate::node::conf_change::{ProposalAcceptance, conf_change};
+use crate::node::digests::StateDigestHistory;
 use crate::node::event::{ForwardedProposal, LoopEvent};
 use crate::node::handle::SharedNodeState;
 use crate::node::versions::{check_readable, handshake, required_cluster_version};
@@ -17,7 +17,7 @@ use crate::pb::gatehousepb::{
     DigestRequest, DigestResponse, ForwardRequest, ForwardResponse, MembersRequest,
     MembersResponse, RaftFrame, SnapshotPart, SnapshotProgress,
 };
-use crate::platform::{Sleep, WatchedValue};
+use crate::platform::{SingleTimerSleep, WatchedValue};
 use crate::state::Version;
 use crate::wire::{entry, member_record_to_pb};
 use bytes::Bytes;
@@ -36,7 +36,8 @@ const FRAME_BYTES_MAX: usize = REQUEST_BYTES_MAX + (4 << 20);
 
 /// Error message returned to a member that has been removed from the cluster. The removed member recognises its removal
 /// by this exact text.
-pub(in crate::node) const REMOVED: &str = "the sender has been removed from the cluster";
+pub(in crate::node) const SENDER_REMOVED_MESSAGE: &str =
+    "the sender has been removed from the cluster";
 
 /// Prefix of the error message returned to a member of a different cluster.
 pub(in crate::node) const CLUSTER_ID_MISMATCH: &str = "cluster ID mismatch";
@@ -58,8 +59,8 @@ pub struct PeerService {
 struct PeerServiceInner {
     cluster_id: u64,
     member_id: u64,
-    view: WatchedValue<Arc<View>>,
-    digests: Arc<Digests>,
+    view: WatchedValue<Arc<ReadView>>,
+    digests: Arc<StateDigestHistory>,
     events: mpsc::Sender<LoopEvent>,
     metrics: Arc<MemberMetrics>,
     version: Version,
@@ -69,7 +70,7 @@ struct PeerServiceInner {
 impl PeerService {
     pub(in crate::node) fn new(
         config: &Config,
-        view: WatchedValue<Arc<View>>,
+        view: WatchedValue<Arc<ReadView>>,
         common: &SharedNodeState,
         events: mpsc::Sender<LoopEvent>,
     ) -> PeerService {
@@ -103,15 +104,15 @@ impl Peer for PeerService {
     ) -> Result<Response<Self::RaftStream>, Status> {
         let member = Arc::clone(&self.member);
         member.check_version(request.metadata())?;
-        let lane = PeerLane::of_stream(request.metadata());
+        let lane = PeerConnectionKind::of_stream(request.metadata());
         let mut frames = request.into_inner();
         // Dropping the sender ends the response stream.
         let (response_sender, responses) = mpsc::channel(1);
         tokio::spawn(async move {
             let result = tokio::select! {
                 biased;
-                result = member.receive(&mut frames, lane.unwrap_or(PeerLane::Main)) => result,
-                () = member.signal_progress(&response_sender), if lane.is_some() => Ok(()),
+                result = member.receive(&mut frames, lane.unwrap_or(PeerConnectionKind::Main)) => result,
+                () = member.send_keepalive_frames(&response_sender), if lane.is_some() => Ok(()),
             };
             if let Err(reason) = result {
                 let _ = response_sender.send(Err(reason)).await;
@@ -148,7 +149,7 @@ impl Peer for PeerService {
                 // Do not report a definite rejection: a stopping member may already have appended the entry.
                 outcome.await.map_err(stopping)?
             } else {
-                AppendResult::Dropped
+                ProposalAcceptance::Dropped
             };
             entries.push(appended.into());
         }
@@ -222,7 +223,7 @@ impl PeerServiceInner {
         &self,
         term: u64,
         entry: Bytes,
-        answer: oneshot::Sender<AppendResult>,
+        answer: oneshot::Sender<ProposalAcceptance>,
     ) -> Result<ForwardedProposal, Status> {
         // An entry that cannot be decoded would stop every member once it is committed.
         let command = entry::decode(&entry);
@@ -264,7 +265,7 @@ impl PeerServiceInner {
             ));
         }
         if self.view.get().state.is_removed(id) {
-            return Err(Status::failed_precondition(REMOVED));
+            return Err(Status::failed_precondition(SENDER_REMOVED_MESSAGE));
         }
         Ok(())
     }
@@ -281,9 +282,9 @@ impl PeerServiceInner {
 
     /// Sends empty frames as keepalives until the peer disconnects. The peer's HTTP/2 pings queue behind the data that
     /// it is sending, so without these frames it would receive nothing during a long transfer.
-    async fn signal_progress(&self, answer: &mpsc::Sender<Result<RaftFrame, Status>>) {
+    async fn send_keepalive_frames(&self, answer: &mpsc::Sender<Result<RaftFrame, Status>>) {
         while !answer.is_closed() {
-            Sleep::new(self.timeouts.progress_interval()).await;
+            SingleTimerSleep::new(self.timeouts.keepalive_frame_interval()).await;
             // If the previous frame is still queued, no new one is needed.
             let _ = answer.try_send(Ok(RaftFrame::default()));
         }
@@ -295,7 +296,7 @@ impl PeerServiceInner {
     async fn receive(
         &self,
         frames: &mut Streaming<RaftFrame>,
-        lane: PeerLane,
+        lane: PeerConnectionKind,
     ) -> Result<(), Status> {
         let (mut sender, mut stream) = (None, None);
         while let Some(frame) = frames.message().await? {

@@ -1,8 +1,8 @@
 //! The task that sends raft messages to one peer over one stream, and reopens the stream when it breaks.
 
 use super::connection_log::{PeerConnectionLog, error_chain};
-use super::lane::PeerLane;
-use super::service::REMOVED;
+use super::lane::PeerConnectionKind;
+use super::service::SENDER_REMOVED_MESSAGE;
 use super::timeouts::PeerTimeouts;
 use crate::message_hooks::{self, ObservedMessageId};
 use crate::metrics::PeerMetrics;
@@ -49,7 +49,7 @@ pub(super) struct PeerStream {
     pub(super) own_url: String,
     pub(super) peer_id: u64,
     pub(super) peer_name: String,
-    pub(super) lane: PeerLane,
+    pub(super) lane: PeerConnectionKind,
     pub(super) timeouts: PeerTimeouts,
     pub(super) channel: Channel,
     pub(super) mailbox: mpsc::Receiver<(Message, ObservedMessageId)>,
@@ -66,7 +66,7 @@ impl PeerStream {
         let mut connection_log = PeerConnectionLog::default();
         // Heartbeats fall back to the main connection, so only the main connection decides whether the peer is
         // reachable.
-        let is_main = self.lane == PeerLane::Main;
+        let is_main = self.lane == PeerConnectionKind::Main;
         loop {
             match self.open().await {
                 Ok((frames, responses)) => {
@@ -79,13 +79,13 @@ impl PeerStream {
                         connection_log.connected(&self.peer_name);
                         self.metrics.set_connected(true);
                     }
-                    let ended = self.pump(frames, responses).await;
+                    let ended = self.send_queued_messages(frames, responses).await;
                     self.peer_version.store(NO_VERSION, Ordering::Relaxed);
                     if is_main {
                         self.metrics.set_connected(false);
                     }
                     match ended {
-                        Some(Some(reason)) if reason.message() == REMOVED => {
+                        Some(Some(reason)) if reason.message() == SENDER_REMOVED_MESSAGE => {
                             // Fails only when the member has stopped.
                             let _ = self.events.send(LoopEvent::Removed).await;
                             return;
@@ -147,7 +147,7 @@ impl PeerStream {
 
     /// Sends queued raft messages until the stream ends or the send queue is closed. Returns `Some(error)` if the
     /// stream ended, where `error` is its error status, if any. Returns `None` if the send queue was closed.
-    async fn pump(
+    async fn send_queued_messages(
         &mut self,
         frames: mpsc::Sender<RaftFrame>,
         mut responses: Streaming<RaftFrame>,

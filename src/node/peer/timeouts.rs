@@ -62,7 +62,7 @@ impl PeerTimeouts {
 
     /// Returns the interval at which the receiver of a stream sends empty keepalive frames. It is shorter than the
     /// HTTP/2 ping interval, because these frames take the place of pings.
-    pub(in crate::node) fn progress_interval(self) -> Duration {
+    pub(in crate::node) fn keepalive_frame_interval(self) -> Duration {
         self.keepalive.interval * 9 / 10
     }
 

@@ -2,7 +2,7 @@
 //! a proposal polls a handle for its outcome.
 
 use super::send_state::ProposalSendState;
-use super::{Proposal, ProposalReply, RequestIds};
+use super::{Proposal, ProposalReply, RequestIdGenerator};
 use crate::config::Config;
 use crate::state::{Caller, Command, Op, Version};
 use crate::wire::entry;
@@ -14,13 +14,16 @@ use tokio::time::Instant;
 
 /// Creates the internal proposals of one member.
 pub(in crate::node) struct InternalProposer {
-    request_ids: Arc<RequestIds>,
+    request_ids: Arc<RequestIdGenerator>,
     /// Timeout for the leader's response to a forwarded proposal.
     timeout: Duration,
 }
 
 impl InternalProposer {
-    pub(in crate::node) fn new(config: &Config, request_ids: &Arc<RequestIds>) -> InternalProposer {
+    pub(in crate::node) fn new(
+        config: &Config,
+        request_ids: &Arc<RequestIdGenerator>,
+    ) -> InternalProposer {
         InternalProposer {
             request_ids: Arc::clone(request_ids),
             timeout: config.request_timeout(),
@@ -29,7 +32,7 @@ impl InternalProposer {
 
     /// Creates an internal proposal for `op`. Returns a handle for polling its status, and the proposal to submit to
     /// the event loop.
-    pub(in crate::node) fn begin(&self, op: Op) -> (InternalProposal, Proposal) {
+    pub(in crate::node) fn begin(&self, op: Op) -> (InternalProposalHandle, Proposal) {
         let request_id = self.request_ids.next();
         let entry = entry::encode(&Command {
             request_id,
@@ -38,7 +41,7 @@ impl InternalProposer {
         });
         let stage = Arc::new(ProposalSendState::default());
         let (answer, outcome) = oneshot::channel();
-        let handle = InternalProposal {
+        let handle = InternalProposalHandle {
             stage: Arc::clone(&stage),
             outcome,
         };
@@ -58,7 +61,7 @@ impl InternalProposer {
 
 /// Handle to an internal proposal that has been submitted to the event loop. Once the handle is dropped, the proposal
 /// is not sent or resent.
-pub(in crate::node) struct InternalProposal {
+pub(in crate::node) struct InternalProposalHandle {
     stage: Arc<ProposalSendState>,
     outcome: oneshot::Receiver<ProposalReply>,
 }
@@ -72,7 +75,7 @@ pub(in crate::node) enum InternalProposalStatus {
     Lost,
 }
 
-impl InternalProposal {
+impl InternalProposalHandle {
     pub(in crate::node) fn status(&mut self) -> InternalProposalStatus {
         match self.outcome.try_recv() {
             Ok(_) => InternalProposalStatus::Applied,
@@ -82,7 +85,7 @@ impl InternalProposal {
     }
 }
 
-impl Drop for InternalProposal {
+impl Drop for InternalProposalHandle {
     fn drop(&mut self) {
         self.stage.abandon();
     }

@@ -10,7 +10,7 @@ pub(in crate::node) mod send_state;
 
 use crate::node::conf_change::ProposalRejection;
 use crate::node::proposal::send_state::ProposalSendState;
-use crate::state::{ApplyError, Response, Version};
+use crate::state::{ApplyError, ApplyResponse, Version};
 use bytes::Bytes;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -21,11 +21,11 @@ use tokio::time::Instant;
 /// Generates request ids that are unique across members and restarts. Each member counts up from a random 64-bit number
 /// chosen at startup.
 #[derive(Debug)]
-pub(in crate::node) struct RequestIds(AtomicU64);
+pub(in crate::node) struct RequestIdGenerator(AtomicU64);
 
-impl RequestIds {
-    pub(in crate::node) fn from(boot_nonce: u64) -> RequestIds {
-        RequestIds(AtomicU64::new(boot_nonce))
+impl RequestIdGenerator {
+    pub(in crate::node) fn from(boot_nonce: u64) -> RequestIdGenerator {
+        RequestIdGenerator(AtomicU64::new(boot_nonce))
     }
 
     pub(in crate::node) fn next(&self) -> u64 {
@@ -43,7 +43,7 @@ pub struct ProposalOutcome {
     /// Key-value revision after the entry.
     pub revision: i64,
     /// Response of the state machine, or the error with which the state machine rejected the entry.
-    pub result: Result<Response, ApplyError>,
+    pub result: Result<ApplyResponse, ApplyError>,
 }
 
 /// Reply to a proposer: the outcome of the applied entry, or the reason why it was not appended.
@@ -109,7 +109,7 @@ impl ProposalTracker {
             let Some(waiting) = self.waiting.get_mut(&request_id) else {
                 continue;
             };
-            if waiting.proposal.stage.send() {
+            if waiting.proposal.stage.try_mark_sent() {
                 waiting.sent_in = Some(term);
                 let proposal = &waiting.proposal;
                 outgoing.push(OutgoingProposal {
@@ -241,7 +241,7 @@ mod tests {
     }
 
     #[test]
-    fn late_rejection_does_not_cause_a_duplicate_in_the_later_term() {
+    fn late_rejection_from_an_old_term_does_not_duplicate_a_proposal() {
         let mut proposals = ProposalTracker::default();
         let _caller = add(&mut proposals, 7);
         assert_eq!(sent(&mut proposals, 2), [7]);
@@ -253,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn dropped_proposal_is_not_resent_until_retried() {
+    fn proposal_dropped_by_leader_is_resent_only_when_a_retry_is_triggered() {
         let mut proposals = ProposalTracker::default();
         let _caller = add(&mut proposals, 7);
         assert_eq!(sent(&mut proposals, 2), [7]);
@@ -264,7 +264,7 @@ mod tests {
     }
 
     #[test]
-    fn snapshot_fails_sent_proposals_and_keeps_unsent_ones() {
+    fn snapshot_install_fails_sent_proposals_and_keeps_unsent_ones() {
         let mut proposals = ProposalTracker::default();
         let mut sent_before = add(&mut proposals, 7);
         let _refused = add(&mut proposals, 8);
@@ -282,7 +282,7 @@ mod tests {
     }
 
     #[test]
-    fn proposal_of_a_dropped_caller_is_pruned() {
+    fn proposal_is_removed_once_its_caller_stops_waiting() {
         let mut proposals = ProposalTracker::default();
         drop(add(&mut proposals, 7));
         proposals.prune();

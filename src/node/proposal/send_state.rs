@@ -21,7 +21,7 @@ pub(in crate::node) struct ProposalSendState(AtomicU8);
 
 impl ProposalSendState {
     /// Marks the proposal as sent and returns true, or returns false if it must not be sent now.
-    pub(in crate::node) fn send(&self) -> bool {
+    pub(in crate::node) fn try_mark_sent(&self) -> bool {
         let send = |stage| matches!(stage, WAITING | RETRYABLE).then_some(SENT);
         self.0
             .fetch_update(Ordering::SeqCst, Ordering::SeqCst, send)
@@ -66,33 +66,33 @@ mod tests {
     fn abandoned_proposal_is_not_sent() {
         let stage = ProposalSendState::default();
         assert!(stage.abandon());
-        assert!(!stage.send());
+        assert!(!stage.try_mark_sent());
     }
 
     #[test]
     fn sent_proposal_is_resent_only_after_it_is_marked_retryable() {
         let stage = ProposalSendState::default();
-        assert!(stage.send());
-        assert!(!stage.send());
+        assert!(stage.try_mark_sent());
+        assert!(!stage.try_mark_sent());
         stage.mark_retryable();
-        assert!(stage.send());
+        assert!(stage.try_mark_sent());
     }
 
     #[test]
-    fn proposal_with_unknown_outcome_is_not_resent_or_reported_unsent() {
+    fn proposal_with_unknown_outcome_is_neither_resent_nor_reported_as_unsent() {
         let stage = ProposalSendState::default();
-        assert!(stage.send());
+        assert!(stage.try_mark_sent());
         stage.mark_outcome_unknown();
         assert!(stage.is_outcome_unknown());
         stage.mark_retryable();
-        assert!(!stage.send());
+        assert!(!stage.try_mark_sent());
         assert!(!stage.abandon());
     }
 
     #[test]
-    fn proposal_that_was_sent_once_is_never_reported_unsent() {
+    fn proposal_that_was_sent_once_is_never_reported_as_unsent() {
         let stage = ProposalSendState::default();
-        assert!(stage.send());
+        assert!(stage.try_mark_sent());
         stage.mark_retryable();
         assert!(!stage.abandon());
     }

@@ -240,7 +240,7 @@ impl SnapshotInbox {
 
     /// Resets the idle timer of the incoming snapshot if its sender is `leader`, so that the snapshot is not discarded.
     /// A leader keeps sending until this member has caught up, however slow the transfer is.
-    pub(in crate::node) fn keep_from(&mut self, leader: u64) {
+    pub(in crate::node) fn keep_if_sent_by(&mut self, leader: u64) {
         if let Some(staged) = self
             .staged
             .as_mut()

@@ -6,7 +6,7 @@
 
 use crate::pb::gatehousepb as pb;
 use crate::storage::part::{CHECKSUM_START, checksum, rows_to_pb};
-use crate::storage::{Snapshot, SnapshotCursor, Storage, StorageError};
+use crate::storage::{SnapshotCursor, Storage, StorageError, StoreSnapshot};
 use raft::eraftpb;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -20,14 +20,14 @@ const IDLE_ELECTIONS_MAX: u32 = 10;
 pub(in crate::node) struct SnapshotOffer {
     /// Id of the snapshot, unique on this member across restarts.
     pub(in crate::node) id: u64,
-    snapshot: Snapshot,
+    snapshot: StoreSnapshot,
     part_bytes: usize,
     /// Start position of each part reached so far, with the checksum of all parts before it.
     parts: Mutex<Vec<(SnapshotCursor, u64)>>,
 }
 
 impl SnapshotOffer {
-    fn new(id: u64, snapshot: Snapshot, part_bytes: usize) -> SnapshotOffer {
+    fn new(id: u64, snapshot: StoreSnapshot, part_bytes: usize) -> SnapshotOffer {
         SnapshotOffer {
             id,
             snapshot,
@@ -101,7 +101,7 @@ impl SnapshotOffer {
     }
 }
 
-struct HeldOffer {
+struct FollowerSnapshotOffer {
     offer: Arc<SnapshotOffer>,
     /// Whether a transfer is under way.
     sending: bool,
@@ -113,7 +113,7 @@ struct HeldOffer {
 pub(in crate::node) struct SnapshotOffers {
     next_id: u64,
     part_bytes: usize,
-    held: BTreeMap<u64, HeldOffer>,
+    held: BTreeMap<u64, FollowerSnapshotOffer>,
 }
 
 impl SnapshotOffers {
@@ -151,7 +151,7 @@ impl SnapshotOffers {
             }
         };
         let announcement = offer.announcement();
-        let held = HeldOffer {
+        let held = FollowerSnapshotOffer {
             offer,
             sending: false,
             idle_ticks: 0,

@@ -5,10 +5,10 @@ use crate::node::failure::MemberError;
 use crate::node::open_store::open_as;
 use crate::platform::{Disk, blocking};
 use crate::state::{State, Version};
-use crate::storage::{Backup, Durability, LoadedStore, Storage};
+use crate::storage::{BackupStream, Durability, LoadedStore, Storage};
 
 /// Maximum total size of the log entries read in one batch, in bytes.
-const ENTRIES_BYTES: u64 = 16 << 20;
+const ENTRY_BATCH_BYTES_MAX: u64 = 16 << 20;
 
 /// Creates a backup from a copy of a stopped member's disk.
 ///
@@ -17,12 +17,12 @@ const ENTRIES_BYTES: u64 = 16 << 20;
 ///
 /// # Errors
 /// Returns the errors that starting a member on this disk would return.
-pub async fn back_up(copy: &Disk) -> Result<Backup, MemberError> {
+pub async fn back_up(copy: &Disk) -> Result<BackupStream, MemberError> {
     // The ids are unknown here and are read from the store.
     let (storage, loaded, _) = open_as((0, 0), (&[], Version::OLDEST), false, copy).await?;
     blocking(|| {
         apply_all(&storage, loaded)?;
-        Backup::new(storage.snapshot()?).map_err(MemberError::Disk)
+        BackupStream::new(storage.snapshot()?).map_err(MemberError::Disk)
     })
 }
 
@@ -33,7 +33,7 @@ fn apply_all(storage: &Storage, loaded: LoadedStore) -> Result<(), MemberError> 
         if next > loaded.last_index {
             break;
         }
-        for entry in storage.entries(next, loaded.last_index + 1, ENTRIES_BYTES)? {
+        for entry in storage.entries(next, loaded.last_index + 1, ENTRY_BATCH_BYTES_MAX)? {
             let index = entry.index;
             let command = command_in(&entry);
             let command = command.map_err(|cause| MemberError::Entry { index, cause })?;

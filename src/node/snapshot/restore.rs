@@ -10,7 +10,7 @@ use std::io::{Read, Seek};
 
 /// Identity and initial cluster of a member that is restored from a backup.
 #[derive(Clone, Debug)]
-pub struct NewMember {
+pub struct RestoredMemberConfig {
     /// Id of the new cluster.
     pub cluster_id: u64,
     /// Id of the restored member.
@@ -26,7 +26,7 @@ pub struct NewMember {
 /// # Errors
 /// Returns [`MemberError::Restore`] if the backup is invalid. Other errors come from the disk.
 pub async fn restore(
-    new: &NewMember,
+    new: &RestoredMemberConfig,
     disk: &Disk,
     backup: BackupFile<impl Read + Seek + Send>,
 ) -> Result<(), MemberError> {

@@ -19,7 +19,7 @@ const REPEATS_MAX: u32 = 8;
 
 /// Failure of a snapshot transfer.
 #[derive(Debug, thiserror::Error)]
-pub(in crate::node) enum TransferError {
+pub(in crate::node) enum SnapshotTransferError {
     #[error("{}", .0.message())]
     Call(#[from] tonic::Status),
     #[error(transparent)]
@@ -48,9 +48,9 @@ impl SnapshotTransfer {
     /// Sends parts until the receiver has the whole snapshot or no longer needs it.
     ///
     /// # Errors
-    /// Returns a [`TransferError`] if an RPC or a read fails, or if the receiver rejects the snapshot or makes no
+    /// Returns a [`SnapshotTransferError`] if an RPC or a read fails, or if the receiver rejects the snapshot or makes no
     /// progress.
-    pub(in crate::node) async fn run(self) -> Result<(), TransferError> {
+    pub(in crate::node) async fn run(self) -> Result<(), SnapshotTransferError> {
         let mut number = 0;
         let mut repeats = 0;
         loop {
@@ -60,20 +60,20 @@ impl SnapshotTransfer {
                 return Ok(());
             }
             if progress.refused {
-                return Err(TransferError::Refused);
+                return Err(SnapshotTransferError::Refused);
             }
             // After the announcement the receiver may resume at any part. From then on the parts are sequential.
             let expected = number == 0 || progress.next == number + 1;
             repeats = if expected { 0 } else { repeats + 1 };
             if repeats > REPEATS_MAX {
-                return Err(TransferError::NoProgress);
+                return Err(SnapshotTransferError::NoProgress);
             }
             number = progress.next;
             window::pass(DelayWindow::SnapshotPartToNext, self.member_id).await;
         }
     }
 
-    fn part(&self, number: u64) -> Result<pb::SnapshotPart, TransferError> {
+    fn part(&self, number: u64) -> Result<pb::SnapshotPart, SnapshotTransferError> {
         let part = if number == 0 {
             pb::SnapshotPart {
                 snapshot_id: self.offer.id,
@@ -82,7 +82,7 @@ impl SnapshotTransfer {
             }
         } else {
             let part = blocking(|| self.offer.part(number))?;
-            part.ok_or(TransferError::NoSuchPart(number))?
+            part.ok_or(SnapshotTransferError::NoSuchPart(number))?
         };
         Ok(pb::SnapshotPart {
             cluster_id: self.cluster_id,
@@ -91,7 +91,10 @@ impl SnapshotTransfer {
         })
     }
 
-    async fn call(&self, part: pb::SnapshotPart) -> Result<pb::SnapshotProgress, TransferError> {
+    async fn call(
+        &self,
+        part: pb::SnapshotPart,
+    ) -> Result<pb::SnapshotProgress, SnapshotTransferError> {
         let bytes = part.encoded_len() as u64;
         // A part has no deadline, because the connection itself fails if no data moves.
         let mut client = PeerClient::new(self.channel.clone());

@@ -5,7 +5,7 @@ use crate::config::{
     COMPARISONS, Config, Member as ConfigMember, Retention, TOKEN_TTL, VersionConfig,
 };
 use crate::node::{
-    AutoCompactor, MemberError, Node, NodeError, ProposalOutcome, RunningMember, View,
+    AutoCompactor, MemberError, Node, NodeError, ProposalOutcome, ReadView, RunningMember,
 };
 use crate::observer::{ObservedEvent, Observer};
 use crate::platform::{Clock, Disk, ServeOptions, SimDisk, WatchedValue, bind, serve, watched};
@@ -468,7 +468,7 @@ pub(super) fn read(node: &Node, key: &str) -> Option<Bytes> {
 }
 
 /// Returns the value of `key` in the state snapshot `view`.
-pub(super) fn read_in(view: &View, key: &str) -> Option<Bytes> {
+pub(super) fn read_in(view: &ReadView, key: &str) -> Option<Bytes> {
     let range = Range {
         range: RawRange {
             key: Bytes::copy_from_slice(key.as_bytes()),

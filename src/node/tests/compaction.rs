@@ -9,7 +9,7 @@ const MINUTE: Duration = Duration::from_secs(60);
 
 /// Writes `writes` values of `bytes` bytes every second for an hour of virtual time. Returns the store's size in bytes
 /// after ten minutes and at the end.
-fn sizes(retention: Retention, writes: u64, bytes: usize) -> (u64, u64) {
+fn store_sizes_under_load(retention: Retention, writes: u64, bytes: usize) -> (u64, u64) {
     simulate(150, 0.0, move || async move {
         let cluster = NodeTestCluster::start_with_config(1, 150, |config| Config {
             snapshot_count: SNAPSHOT_COUNT,
@@ -42,12 +42,13 @@ fn sizes(retention: Retention, writes: u64, bytes: usize) -> (u64, u64) {
 #[test]
 fn auto_compaction_keeps_store_size_bounded_over_an_hour_of_writes() {
     for (writes, bytes) in [(1, 1000), (10, 200)] {
-        let (after_ten, at_end) = sizes(Retention::Time(5 * MINUTE), writes, bytes);
+        let (after_ten, at_end) =
+            store_sizes_under_load(Retention::Time(5 * MINUTE), writes, bytes);
         eprintln!(
             "{writes} × {bytes}: {after_ten} bytes after ten minutes, {at_end} after an hour"
         );
         assert!(2 * at_end <= 3 * after_ten, "{writes} × {bytes}");
-        let (after_ten, at_end) = sizes(Retention::Everything, writes, bytes);
+        let (after_ten, at_end) = store_sizes_under_load(Retention::Everything, writes, bytes);
         eprintln!(
             "without compaction: {after_ten} bytes after ten minutes, {at_end} after an hour"
         );

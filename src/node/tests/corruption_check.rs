@@ -38,7 +38,7 @@ fn corrupt_members(node: &Node) -> Vec<u64> {
 }
 
 #[test]
-fn diverged_member_raises_corrupt_alarm_and_its_removal_unblocks_writes() {
+fn diverged_member_triggers_corrupt_alarm_and_removing_it_unblocks_writes() {
     for seed in 130..136 {
         simulate(seed, 0.0, move || async move {
             let cluster = start(seed, false, Duration::from_secs(1));
@@ -84,7 +84,7 @@ fn diverged_member_raises_corrupt_alarm_and_its_removal_unblocks_writes() {
 }
 
 #[test]
-fn diverged_member_fails_startup_check_and_stops() {
+fn diverged_member_fails_startup_corruption_check_and_stops() {
     for seed in 140..146 {
         simulate(seed, 0.0, move || async move {
             let cluster = start(seed, true, Duration::ZERO);

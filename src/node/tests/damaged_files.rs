@@ -9,7 +9,7 @@ use crate::observer::NoopObserver;
 use crate::platform::{Clock, Disk};
 use crate::state::{
     Authenticate, Caller, Command, Op, PasswordHash, Permission, PermissionKind, Put, RawRange,
-    State, TokenKind, UserAdd, Values as _,
+    State, TokenKind, UserAdd, ValueSource as _,
 };
 use crate::storage::{Durability, StorageError};
 use crate::wire::entry;
@@ -332,14 +332,14 @@ fn swap(bytes: &mut [u8], one: usize, rng: &mut SplitMix64, size: usize) {
 }
 
 #[derive(Default)]
-struct DamageCounts {
+struct DamageOutcomeCounts {
     refused: u64,
     served: u64,
 }
 
 /// Repeatedly damages a data directory and opens it. Sends a description of each damage to `progress` before trying it.
 /// Returns the counts of rejected and recovered directories for each kind of damage.
-fn fuzz(progress: &mpsc::Sender<String>) -> [DamageCounts; DAMAGE_KINDS.len()] {
+fn fuzz(progress: &mpsc::Sender<String>) -> [DamageOutcomeCounts; DAMAGE_KINDS.len()] {
     let states = record_data_dir_states();
     let baselines = [&states.killed, &states.stopped].map(|files| {
         let dir = directory();
@@ -349,7 +349,7 @@ fn fuzz(progress: &mpsc::Sender<String>) -> [DamageCounts; DAMAGE_KINDS.len()] {
         (files, content)
     });
     let mut rng = SplitMix64(SEED);
-    let mut tallies: [DamageCounts; DAMAGE_KINDS.len()] = Default::default();
+    let mut tallies: [DamageOutcomeCounts; DAMAGE_KINDS.len()] = Default::default();
     for number in 0..MUTATIONS {
         let (intact, expected) = &baselines[rng.below(2)];
         let mut files = (*intact).clone();
@@ -383,7 +383,7 @@ fn fuzz(progress: &mpsc::Sender<String>) -> [DamageCounts; DAMAGE_KINDS.len()] {
 }
 
 #[test]
-fn start_on_damaged_files_fails_or_recovers_all_data() {
+fn startup_on_damaged_files_either_fails_or_recovers_all_data() {
     eprintln!("seed {SEED}, {MUTATIONS} mutations");
     let (progress, progress_receiver) = mpsc::channel();
     let fuzzer = std::thread::spawn(move || fuzz(&progress));
@@ -396,7 +396,7 @@ fn start_on_damaged_files_fails_or_recovers_all_data() {
         }
     }
     let tallies = fuzzer.join().unwrap_or_else(|_| panic!("{last}: failed"));
-    for (kind, DamageCounts { refused, served }) in DAMAGE_KINDS.iter().zip(&tallies) {
+    for (kind, DamageOutcomeCounts { refused, served }) in DAMAGE_KINDS.iter().zip(&tallies) {
         eprintln!("{kind}: {refused} rejected, {served} recovered");
         assert!(refused + served > 0, "{kind} was never tried");
     }
@@ -419,7 +419,7 @@ fn open_error(files: &DataFiles) -> StorageError {
 }
 
 #[test]
-fn rolled_back_store_is_rejected() {
+fn store_file_replaced_by_an_older_copy_is_rejected() {
     let states = record_data_dir_states();
     let older = states.older[STORE].clone();
     for now in [&states.killed, &states.stopped] {
@@ -442,7 +442,7 @@ fn rolled_back_store_is_rejected() {
 }
 
 #[test]
-fn store_or_commit_counter_without_its_counterpart_is_rejected() {
+fn startup_fails_if_store_or_commit_counter_is_missing_or_mismatched() {
     let states = record_data_dir_states();
     let mut without = states.stopped.clone();
     without.remove(STORE);

@@ -11,7 +11,7 @@ fn deadline() -> Instant {
 }
 
 #[test]
-fn leadership_transfer_reaches_target_and_concurrent_writes_succeed() {
+fn leadership_moves_to_the_target_and_concurrent_writes_succeed() {
     for seed in 300..310 {
         simulate(seed, 0.0, move || async move {
             let cluster = NodeTestCluster::start(3, seed);
@@ -33,7 +33,7 @@ fn leadership_transfer_reaches_target_and_concurrent_writes_succeed() {
 }
 
 #[test]
-fn transfer_to_unreachable_member_times_out_and_leader_keeps_serving() {
+fn leadership_transfer_to_unreachable_member_times_out_and_leader_stays() {
     simulate(310, 0.0, || async {
         let cluster = NodeTestCluster::start(3, 310);
         let leader = cluster.leader().await;

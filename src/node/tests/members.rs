@@ -179,7 +179,7 @@ fn down_member_blocks_other_membership_changes_but_can_be_removed() {
 }
 
 #[test]
-fn lagging_member_follows_a_leader_missing_from_its_membership() {
+fn lagging_member_follows_a_newly_added_leader_it_does_not_know_yet() {
     let led_by_new_member = Arc::new(AtomicU64::new(0));
     for seed in 120..132 {
         let led_by_new_member = Arc::clone(&led_by_new_member);

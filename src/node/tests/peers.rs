@@ -81,7 +81,7 @@ fn message(kind: MessageType, from: u64, to: u64) -> Message {
 }
 
 #[test]
-fn undecodable_message_ends_the_stream() {
+fn undecodable_raft_message_closes_the_peer_stream() {
     with_peer_client(21, |cluster, leader, mut client| async move {
         let messages = vec![Bytes::from_static(&[0xff; 9])];
         let garbage = RaftFrame {
@@ -98,7 +98,7 @@ fn undecodable_message_ends_the_stream() {
 }
 
 #[test]
-fn frame_from_another_cluster_ends_the_stream() {
+fn message_from_another_cluster_closes_the_peer_stream() {
     with_peer_client(22, |_cluster, _leader, mut client| async move {
         let foreign = RaftFrame {
             cluster_id: CLUSTER + 1,
@@ -112,7 +112,7 @@ fn frame_from_another_cluster_ends_the_stream() {
 }
 
 #[test]
-fn messages_with_wrong_receiver_or_sender_are_dropped() {
+fn raft_messages_with_wrong_receiver_or_sender_are_dropped() {
     with_peer_client(23, |cluster, leader, mut client| async move {
         let term = cluster.node(leader).await.status().term;
         let peer = leader % 3 + 1;
@@ -163,7 +163,7 @@ fn messages_that_would_panic_raft_are_dropped() {
 }
 
 #[test]
-fn member_stops_if_heartbeat_shows_lost_entries() {
+fn member_stops_if_heartbeat_shows_it_lost_acknowledged_log_entries() {
     with_peer_client(25, |cluster, leader, mut client| async move {
         let mut heartbeat = message(MessageType::MsgHeartbeat, leader % 3 + 1, leader);
         heartbeat.commit = 1_000_000;
@@ -192,7 +192,7 @@ fn member_stops_if_append_conflicts_with_a_committed_entry() {
 }
 
 #[test]
-fn forwarded_proposal_is_accepted_only_in_its_own_term() {
+fn forwarded_proposal_is_accepted_only_in_the_term_it_was_sent_for() {
     with_peer_client(27, |cluster, leader, mut client| async move {
         let node = cluster.node(leader).await;
         let command = put(&node, "forwarded", "1");
@@ -226,7 +226,7 @@ fn forwarded_proposal_is_accepted_only_in_its_own_term() {
 }
 
 #[test]
-fn undecodable_or_foreign_forwarded_proposal_is_rejected() {
+fn forwarded_proposal_is_rejected_if_undecodable_or_from_another_cluster() {
     with_peer_client(28, |cluster, leader, mut client| async move {
         let term = cluster.node(leader).await.status().term;
         for entry in [&b""[..], &b"\x01"[..], &b"\x02later"[..]] {

@@ -27,7 +27,7 @@ fn single_member_serves_immediately_and_after_restart() {
 }
 
 #[test]
-fn proposals_at_every_member_are_applied_everywhere() {
+fn proposals_made_on_any_member_are_applied_on_all_members() {
     simulate(2, 0.01, || async {
         let cluster = NodeTestCluster::start(3, 2);
         for round in 0..20 {
@@ -60,7 +60,7 @@ fn v2_keys_expire_by_wall_clock_across_a_leader_change() {
             let path = v2::Path::new(path).unwrap();
             let write = v2::KeyWrite {
                 expires: Some(end),
-                ..v2::KeyWrite::new(v2::Method::Put, path)
+                ..v2::KeyWrite::new(v2::V2WriteMethod::Put, path)
             };
             let command = Command {
                 request_id: node.next_request_id(),
@@ -79,7 +79,7 @@ fn v2_keys_expire_by_wall_clock_across_a_leader_change() {
             let state = cluster.node(id).await.view().state.clone();
             let listing = state
                 .v2()
-                .read(&v2::Caller::Guest, &v2::Scope::one(v2::Path::root()));
+                .read(&v2::Caller::Guest, &v2::V2KeyScope::one(v2::Path::root()));
             listing.unwrap().nodes.len()
         };
         assert_eq!(remaining_nodes(leader).await, 2);
@@ -97,7 +97,7 @@ fn v2_keys_expire_by_wall_clock_across_a_leader_change() {
 }
 
 #[test]
-fn concurrent_proposals_share_syncs() {
+fn concurrent_proposals_share_disk_syncs() {
     simulate(3, 0.0, || async {
         let cluster = NodeTestCluster::start(3, 3);
         let leader = cluster.leader().await;
@@ -163,7 +163,7 @@ fn remaining_members_accept_writes_after_leader_crash() {
 }
 
 #[test]
-fn read_barrier_sees_writes_acknowledged_by_any_member() {
+fn linearizable_read_sees_writes_acknowledged_by_any_member() {
     simulate(6, 0.01, || async {
         let cluster = NodeTestCluster::start(3, 6);
         for round in 0..30_u64 {
@@ -198,7 +198,7 @@ fn concurrent_read_index_requests_all_complete() {
 /// An isolated leader appends a proposal, which is overwritten after the other members elect a new leader. The proposal
 /// must then be resent and applied exactly once, which the cluster's observer checks.
 #[test]
-fn isolated_leaders_proposal_is_resent_after_partition_heals() {
+fn proposal_of_an_isolated_leader_is_resent_after_partition_heals() {
     simulate(8, 0.0, || async {
         let cluster = NodeTestCluster::start(3, 8);
         let leader = cluster.leader().await;
@@ -228,7 +228,7 @@ fn isolated_leaders_proposal_is_resent_after_partition_heals() {
 }
 
 #[test]
-fn member_without_quorum_returns_timeout_then_no_leader() {
+fn writes_without_quorum_fail_with_timeout_and_later_with_no_leader() {
     simulate(9, 0.0, || async {
         let cluster = NodeTestCluster::start(3, 9);
         let leader = cluster.leader().await;
@@ -251,7 +251,7 @@ fn member_without_quorum_returns_timeout_then_no_leader() {
 }
 
 #[test]
-fn entry_above_size_limit_is_rejected() {
+fn write_above_request_size_limit_is_rejected() {
     simulate(10, 0.0, || async {
         let cluster = NodeTestCluster::start(1, 10);
         let node = cluster.node(1).await;
@@ -265,7 +265,7 @@ fn entry_above_size_limit_is_rejected() {
 /// A restarted follower catches up on maximum-size log entries that together are too large for one gRPC message between
 /// peers.
 #[test]
-fn follower_catches_up_on_large_entries() {
+fn follower_catches_up_on_large_log_entries() {
     simulate(11, 0.0, || async {
         let cluster = NodeTestCluster::start(3, 11);
         let leader = cluster.leader().await;

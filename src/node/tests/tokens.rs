@@ -4,8 +4,8 @@
 use super::cluster::{NodeTestCluster, SNAPSHOT_COUNT, simulate};
 use crate::node::{Node, ProposalOutcome};
 use crate::state::{
-    Authenticate, Caller, Command, Identity, Op, PasswordHash, ROOT, Response, TokenKey, TokenKind,
-    TokenLimits, UserAdd,
+    ApplyResponse, Authenticate, Caller, CallerIdentity, Command, Op, PasswordHash, ROOT, TokenKey,
+    TokenKind, TokenLimits, UserAdd,
 };
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -19,7 +19,7 @@ const PROPAGATION_DELAY: Duration = Duration::from_millis(400);
 /// Proposes `op` as the internal caller, which has every permission.
 async fn propose(node: &Node, op: Op) -> ProposalOutcome {
     let caller = Caller {
-        identity: Identity::Internal,
+        identity: CallerIdentity::Internal,
         auth_revision: 0,
     };
     let command = Command {
@@ -56,7 +56,7 @@ async fn login(node: &Node, prefix: u8) -> TokenKey {
         limits: TokenLimits::default(),
     };
     match propose(node, Op::Authenticate(login)).await.result {
-        Ok(Response::Authenticated(key)) => key,
+        Ok(ApplyResponse::Authenticated(key)) => key,
         other => panic!("{other:?}"),
     }
 }
@@ -105,7 +105,7 @@ fn assert_in_time(idle: Duration) {
 }
 
 #[test]
-fn idle_token_expires_and_used_token_survives_across_leader_change() {
+fn idle_token_expires_but_token_in_use_survives_across_leader_change() {
     for seed in 0..5 {
         simulate(seed, 0.0, move || async move {
             let cluster = NodeTestCluster::start_with(3, seed, TTL, SNAPSHOT_COUNT);
@@ -144,7 +144,7 @@ fn idle_token_expires_and_used_token_survives_across_leader_change() {
 }
 
 #[test]
-fn token_use_on_isolated_member_is_reported_after_partition_heals() {
+fn token_used_on_isolated_member_is_refreshed_after_partition_heals() {
     for seed in 0..3 {
         simulate(seed, 0.0, move || async move {
             let cluster = NodeTestCluster::start_with(3, seed, TTL, SNAPSHOT_COUNT);

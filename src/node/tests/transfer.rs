@@ -5,7 +5,7 @@ use crate::node::snapshot::inbox::{SnapshotInbox, SnapshotPartResult, SnapshotRe
 use crate::node::snapshot::offers::{SnapshotOffer, SnapshotOffers};
 use crate::pb::gatehousepb as pb;
 use crate::state::{
-    Caller, Command, Image, MemberRecord, Op, PasswordHash, Put, State, UserAdd, Version, v2,
+    Caller, Command, MemberRecord, Op, PasswordHash, Put, State, StateImage, UserAdd, Version, v2,
 };
 use crate::storage::{Durability, LoadedStore, Storage, StoreIdentity};
 use bytes::Bytes;
@@ -64,7 +64,7 @@ fn populated_store() -> Storage {
     let path = v2::Path::new("/a/b").unwrap();
     ops.push(Op::V2(Box::new(v2::Command {
         caller: v2::Caller::Guest,
-        op: v2::Op::Write(v2::KeyWrite::new(v2::Method::Put, path)),
+        op: v2::Op::Write(v2::KeyWrite::new(v2::V2WriteMethod::Put, path)),
     })));
     ops.extend((0..KEYS).map(put));
     for (index, op) in (1..).zip(ops) {
@@ -131,16 +131,16 @@ fn requested_part(result: &SnapshotPartResult) -> u64 {
     result.progress.next
 }
 
-struct TransferFixture {
+struct SnapshotTransferFixture {
     from: Storage,
     to: Storage,
     offers: SnapshotOffers,
     inbox: SnapshotInbox,
 }
 
-impl TransferFixture {
-    fn new() -> TransferFixture {
-        TransferFixture {
+impl SnapshotTransferFixture {
+    fn new() -> SnapshotTransferFixture {
+        SnapshotTransferFixture {
             from: populated_store(),
             to: open(RECEIVER).0,
             offers: SnapshotOffers::new(70, 300),
@@ -166,7 +166,7 @@ impl TransferFixture {
         }
     }
 
-    fn install(&mut self, message: &Message) -> Image {
+    fn install(&mut self, message: &Message) -> StateImage {
         let metadata = message.get_snapshot().get_metadata();
         assert!(self.inbox.holds(metadata));
         let transaction = self.to.begin(Durability::Synced).unwrap();
@@ -178,7 +178,7 @@ impl TransferFixture {
 
 #[test]
 fn installed_snapshot_equals_the_senders_state() {
-    let mut pair = TransferFixture::new();
+    let mut pair = SnapshotTransferFixture::new();
     // The install must remove the receiver's existing data, including its log.
     let transaction = pair.to.begin(Durability::Synced).unwrap();
     let mut tables = transaction.tables();
@@ -212,12 +212,12 @@ fn installed_snapshot_equals_the_senders_state() {
 
 #[test]
 fn writes_during_transfer_are_not_in_the_snapshot() {
-    let mut pair = TransferFixture::new();
+    let mut pair = SnapshotTransferFixture::new();
     let (announcement, offer) = announce(&mut pair.offers, &pair.from, 5);
     pair.receive(announcement);
     let at_announcement = pair.from.image().unwrap();
     let transaction = pair.from.begin(Durability::Synced).unwrap();
-    let later = crate::state::Meta {
+    let later = crate::state::StateMeta {
         applied_index: 1_000,
         ..at_announcement.meta
     };
@@ -228,8 +228,8 @@ fn writes_during_transfer_are_not_in_the_snapshot() {
 }
 
 #[test]
-fn repeated_parts_are_ignored() {
-    let mut pair = TransferFixture::new();
+fn repeated_snapshot_parts_are_ignored() {
+    let mut pair = SnapshotTransferFixture::new();
     let (announcement, offer) = announce(&mut pair.offers, &pair.from, 5);
     pair.receive(announcement);
     for number in [1, 1, 2, 1, 2] {
@@ -240,8 +240,8 @@ fn repeated_parts_are_ignored() {
 }
 
 #[test]
-fn interrupted_transfer_resumes_at_the_next_part() {
-    let mut pair = TransferFixture::new();
+fn interrupted_snapshot_transfer_resumes_at_the_next_part() {
+    let mut pair = SnapshotTransferFixture::new();
     let (announcement, offer) = announce(&mut pair.offers, &pair.from, 5);
     pair.receive(announcement);
     for number in 1..=4 {
@@ -261,7 +261,7 @@ fn interrupted_transfer_resumes_at_the_next_part() {
 
 #[test]
 fn different_snapshot_restarts_the_transfer() {
-    let mut pair = TransferFixture::new();
+    let mut pair = SnapshotTransferFixture::new();
     let (announcement, offer) = announce(&mut pair.offers, &pair.from, 5);
     pair.receive(announcement);
     pair.receive(part(&offer, 1));
@@ -274,8 +274,8 @@ fn different_snapshot_restarts_the_transfer() {
 }
 
 #[test]
-fn corrupted_part_is_requested_again() {
-    let mut pair = TransferFixture::new();
+fn corrupted_snapshot_part_is_requested_again() {
+    let mut pair = SnapshotTransferFixture::new();
     let (announcement, offer) = announce(&mut pair.offers, &pair.from, 5);
     pair.receive(announcement);
     pair.receive(part(&offer, 1));
@@ -292,8 +292,8 @@ fn corrupted_part_is_requested_again() {
 }
 
 #[test]
-fn invalid_stale_or_unannounced_parts_are_rejected() {
-    let mut pair = TransferFixture::new();
+fn invalid_stale_or_unannounced_snapshot_parts_are_rejected() {
+    let mut pair = SnapshotTransferFixture::new();
     let (announcement, offer) = announce(&mut pair.offers, &pair.from, 5);
     assert!(
         pair.receive(part(&offer, 1)).progress.refused,
@@ -330,12 +330,12 @@ fn invalid_stale_or_unannounced_parts_are_rejected() {
 }
 
 #[test]
-fn invalid_row_is_rejected_and_staging_is_discarded() {
-    let mut pair = TransferFixture::new();
+fn invalid_row_in_snapshot_is_rejected_and_received_parts_are_discarded() {
+    let mut pair = SnapshotTransferFixture::new();
     let (announcement, offer) = announce(&mut pair.offers, &pair.from, 5);
     pair.receive(announcement.clone());
-    let rows = vec![crate::storage::part::RawRow {
-        table: crate::storage::part::RowTable::Kv,
+    let rows = vec![crate::storage::part::EncodedSnapshotRow {
+        table: crate::storage::part::SnapshotRowTable::Kv,
         key: Bytes::from_static(b"short"),
         value: Bytes::new(),
     }];
@@ -349,8 +349,8 @@ fn invalid_row_is_rejected_and_staging_is_discarded() {
 }
 
 #[test]
-fn idle_transfer_is_dropped_by_sender_and_receiver() {
-    let mut pair = TransferFixture::new();
+fn idle_snapshot_transfer_is_dropped_by_sender_and_receiver() {
+    let mut pair = SnapshotTransferFixture::new();
     let (announcement, offer) = announce(&mut pair.offers, &pair.from, 5);
     pair.receive(announcement);
     pair.receive(part(&offer, 1));

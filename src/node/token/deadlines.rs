@@ -30,7 +30,7 @@ pub(in crate::node) struct TokenDeadlines {
     samples: VecDeque<(Duration, u64)>,
     /// Log index up to which tokens have expired: a token is expired if its login or last refresh is at or before this
     /// index. It is 0 if no token has expired.
-    due: u64,
+    expired_up_to_index: u64,
     last_poll: Duration,
 }
 
@@ -43,7 +43,7 @@ impl TokenDeadlines {
             pause_threshold: lifetime / 4,
             leader_term: None,
             samples: VecDeque::new(),
-            due: 0,
+            expired_up_to_index: 0,
             last_poll: Duration::ZERO,
         }
     }
@@ -55,14 +55,17 @@ impl TokenDeadlines {
         if changed {
             self.leader_term = term;
             self.samples.clear();
-            self.due = 0;
+            self.expired_up_to_index = 0;
         }
         changed
     }
 
     /// Records that all entries up to `index` have been applied by time `now`.
     pub(in crate::node) fn applied(&mut self, now: Duration, index: u64) {
-        let known = self.samples.back().map_or(self.due, |(_, known)| *known);
+        let known = self
+            .samples
+            .back()
+            .map_or(self.expired_up_to_index, |(_, known)| *known);
         if self.leader_term.is_none() || index <= known {
             return;
         }
@@ -82,11 +85,11 @@ impl TokenDeadlines {
             && when + self.expiry_delay <= now
         {
             self.samples.pop_front();
-            self.due = index;
+            self.expired_up_to_index = index;
         }
         let was_paused = self.last_poll + self.pause_threshold < now;
         self.last_poll = now;
-        (self.due > 0 && !was_paused).then_some(self.due)
+        (self.expired_up_to_index > 0 && !was_paused).then_some(self.expired_up_to_index)
     }
 }
 
@@ -112,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn tokens_expire_one_and_a_quarter_lifetimes_after_their_last_entry() {
+    fn token_expires_one_and_a_quarter_ttls_after_login_or_last_refresh() {
         let mut deadlines = TokenDeadlines::new(LIFETIME);
         assert!(deadlines.set_leader_term(Some(2)));
         applied(&mut deadlines, 1_000, 7);
@@ -154,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn leader_skips_expiry_on_first_poll_after_a_pause() {
+    fn leader_skips_token_expiry_once_after_a_process_pause() {
         let mut deadlines = TokenDeadlines::new(LIFETIME);
         deadlines.set_leader_term(Some(2));
         applied(&mut deadlines, 0, 7);
@@ -164,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn samples_are_bounded_and_never_expire_a_token_early() {
+    fn token_expiry_uses_bounded_memory_and_is_never_early() {
         let mut deadlines = TokenDeadlines::new(LIFETIME);
         deadlines.set_leader_term(Some(2));
         // Apply one entry per millisecond, with the time as its index.

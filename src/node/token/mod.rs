@@ -8,16 +8,18 @@ mod reports;
 pub(in crate::node) mod uses;
 
 use crate::config::Config;
-use crate::node::proposal::internal::{InternalProposal, InternalProposalStatus, InternalProposer};
-use crate::node::proposal::{Proposal, RequestIds};
+use crate::node::proposal::internal::{
+    InternalProposalHandle, InternalProposalStatus, InternalProposer,
+};
+use crate::node::proposal::{Proposal, RequestIdGenerator};
 use crate::node::token::deadlines::TokenDeadlines;
 use crate::node::token::planted_login_queue::PlantedLoginQueue;
 use crate::node::token::reports::TokenUseReporter;
-use crate::node::token::uses::TokenUses;
-use crate::node::watch::EntryEffects;
+use crate::node::token::uses::RecentlyUsedTokens;
+use crate::node::watch::AppliedEntryEffects;
 use crate::planted::{Bug, planted};
 use crate::platform::Clock;
-use crate::state::{Op, State, Write};
+use crate::state::{Op, State, StoreWrite};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -25,26 +27,26 @@ use std::time::Duration;
 const TOKENS_PER_EXPIRY_MAX: usize = 1024;
 
 /// Proposes refreshes for the simple tokens used on this member and, on the leader, the expiry of idle tokens.
-pub(in crate::node) struct TokenKeeper {
+pub(in crate::node) struct TokenLifetimeManager {
     clock: Clock,
-    uses: Arc<TokenUses>,
+    uses: Arc<RecentlyUsedTokens>,
     proposer: InternalProposer,
     reports: TokenUseReporter,
     deadlines: TokenDeadlines,
-    report: Option<InternalProposal>,
-    expiry: Option<InternalProposal>,
+    report: Option<InternalProposalHandle>,
+    expiry: Option<InternalProposalHandle>,
     /// Queue of applied logins, used only by the planted bug `TokenKeeperLockCycle`.
     planted_login_queue: PlantedLoginQueue,
 }
 
-impl TokenKeeper {
+impl TokenLifetimeManager {
     pub(in crate::node) fn new(
         config: &Config,
         clock: Clock,
-        uses: &Arc<TokenUses>,
-        request_ids: &Arc<RequestIds>,
-    ) -> TokenKeeper {
-        TokenKeeper {
+        uses: &Arc<RecentlyUsedTokens>,
+        request_ids: &Arc<RequestIdGenerator>,
+    ) -> TokenLifetimeManager {
+        TokenLifetimeManager {
             clock,
             uses: Arc::clone(uses),
             proposer: InternalProposer::new(config, request_ids),
@@ -73,10 +75,13 @@ impl TokenKeeper {
 
     /// Planted bug: queues the applied logins for the next tick, and waits while the queue is full. Only a tick empties
     /// the queue, and ticks run in the same event loop, so a full queue deadlocks the loop.
-    pub(in crate::node) async fn planted_wait_for_login_queue(&self, effects: &[EntryEffects]) {
+    pub(in crate::node) async fn planted_wait_for_login_queue(
+        &self,
+        effects: &[AppliedEntryEffects],
+    ) {
         if planted(Bug::TokenKeeperLockCycle) {
             let writes = effects.iter().flat_map(|effects| &effects.writes);
-            let is_login = |write: &&Write| matches!(write, Write::Token(_, Some(token)) if token.refresh_count == 0);
+            let is_login = |write: &&StoreWrite| matches!(write, StoreWrite::Token(_, Some(token)) if token.refresh_count == 0);
             self.planted_login_queue
                 .put(writes.filter(is_login).count())
                 .await;
@@ -98,7 +103,7 @@ impl TokenKeeper {
 
     fn report(&mut self, now: Duration, state: &State) -> Option<Proposal> {
         self.reports.used(now, self.uses.take());
-        match self.report.as_mut().map(InternalProposal::status) {
+        match self.report.as_mut().map(InternalProposalHandle::status) {
             None => {}
             Some(InternalProposalStatus::Applied) => self.reports.arrived(),
             Some(InternalProposalStatus::Pending) if !self.reports.is_overdue(now) => return None,
@@ -116,7 +121,7 @@ impl TokenKeeper {
     fn expire(&mut self, now: Duration, state: &State) -> Option<Proposal> {
         let due = self.deadlines.poll(now);
         if let Some(InternalProposalStatus::Pending) =
-            self.expiry.as_mut().map(InternalProposal::status)
+            self.expiry.as_mut().map(InternalProposalHandle::status)
         {
             return None;
         }

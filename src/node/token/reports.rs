@@ -17,20 +17,20 @@ const TOKENS_PER_REPORT_MAX: usize = 1024;
 #[derive(Debug)]
 pub(in crate::node) struct TokenUseReporter {
     /// Time after a token's refresh during which further uses of that token need no new refresh.
-    cover_period: Duration,
+    refresh_interval: Duration,
     /// Time after which a token refresh proposal that has not been applied is repeated.
     retry_timeout: Duration,
     /// Tokens that have been used and still need to be refreshed through the log.
     unreported: BTreeSet<TokenKey>,
-    /// Time at which each token's last refresh was proposed. A token is removed once `cover_period` has passed.
+    /// Time at which each token's last refresh was proposed. A token is removed once `refresh_interval` has passed.
     reported: BTreeMap<TokenKey, Duration>,
     /// The contents of `reported` as (time, token) pairs, oldest first. May contain outdated pairs.
     order: VecDeque<(Duration, TokenKey)>,
-    in_flight: Option<InFlightReport>,
+    in_flight: Option<InFlightTokenRefresh>,
 }
 
 #[derive(Debug)]
-struct InFlightReport {
+struct InFlightTokenRefresh {
     sent: Duration,
     tokens: Vec<TokenKey>,
 }
@@ -39,7 +39,7 @@ impl TokenUseReporter {
     /// Creates a reporter for tokens with this `lifetime`.
     pub(in crate::node) fn new(lifetime: Duration) -> TokenUseReporter {
         TokenUseReporter {
-            cover_period: lifetime / 4,
+            refresh_interval: lifetime / 4,
             // A client that uses its token once per lifetime leaves only a quarter of a lifetime to repeat a lost
             // report.
             retry_timeout: lifetime / 8,
@@ -57,7 +57,7 @@ impl TokenUseReporter {
         tokens: impl IntoIterator<Item = TokenKey>,
     ) {
         while let Some((at, key)) = self.order.front().copied()
-            && at + self.cover_period <= now
+            && at + self.refresh_interval <= now
         {
             self.order.pop_front();
             if self.reported.get(&key) == Some(&at) {
@@ -94,7 +94,7 @@ impl TokenUseReporter {
             self.reported.insert(*key, now);
             self.order.push_back((now, *key));
         }
-        self.in_flight = Some(InFlightReport {
+        self.in_flight = Some(InFlightTokenRefresh {
             sent: now,
             tokens: tokens.clone(),
         });
@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn token_is_reported_at_most_once_per_quarter_lifetime() {
+    fn used_token_is_refreshed_at_most_once_per_quarter_of_its_ttl() {
         let mut reports = TokenUseReporter::new(LIFETIME);
         used(&mut reports, 0, &[2, 1]);
         assert_eq!(next(&mut reports, 0), [1, 2]);
@@ -164,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn new_uses_wait_while_a_report_is_in_flight() {
+    fn next_token_refresh_waits_while_one_is_in_flight() {
         let mut reports = TokenUseReporter::new(LIFETIME);
         used(&mut reports, 0, &[1]);
         assert_eq!(next(&mut reports, 0), [1]);
@@ -175,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn lost_report_is_repeated_together_with_new_uses() {
+    fn lost_token_refresh_is_repeated_together_with_newly_used_tokens() {
         let mut reports = TokenUseReporter::new(LIFETIME);
         used(&mut reports, 0, &[1]);
         assert_eq!(next(&mut reports, 0), [1]);
@@ -191,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn report_size_is_limited_and_deleted_tokens_are_omitted() {
+    fn token_refresh_has_a_size_limit_and_omits_deleted_tokens() {
         let mut reports = TokenUseReporter::new(LIFETIME);
         let many: Vec<u64> = (0..=1024).collect();
         used(&mut reports, 0, &many);
@@ -206,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn reports_are_evicted_after_their_cover_period() {
+    fn records_of_token_refreshes_are_evicted_after_a_quarter_ttl() {
         let mut reports = TokenUseReporter::new(LIFETIME);
         for round in 0..10 {
             let ms = round * 2_000;

@@ -8,9 +8,9 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 /// Set of the tokens used since the event loop last drained it. Only valid tokens are added, so the set is never much
 /// larger than the token table.
 #[derive(Debug, Default)]
-pub(in crate::node) struct TokenUses(Mutex<BTreeSet<TokenKey>>);
+pub(in crate::node) struct RecentlyUsedTokens(Mutex<BTreeSet<TokenKey>>);
 
-impl TokenUses {
+impl RecentlyUsedTokens {
     /// Records that a request has used the token identified by `key`.
     pub(in crate::node) fn record(&self, key: TokenKey) {
         self.used().insert(key);

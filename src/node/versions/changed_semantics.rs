@@ -1,13 +1,13 @@
 //! Identifies requests that every member can decode, but that builds before 0.1.0 apply differently. A member that
 //! sends no version might be such a build, so these requests are rejected until every member sends a version.
 
-use crate::state::{Caller, DeleteRange, Identity, MemberOp, Op, Range, State, Txn, TxnOp};
+use crate::state::{Caller, CallerIdentity, DeleteRange, MemberOp, Op, Range, State, Txn, TxnOp};
 
 /// Whether members of every version apply `op` from `caller` identically in this state.
 pub(super) fn applies_identically(state: &State, caller: &Caller, op: &Op) -> bool {
     if let Op::Member(MemberOp::Alarm(change)) = op {
         // Earlier builds accepted alarms only for existing members.
-        return caller.identity == Identity::Internal || state.member(change.id).is_some();
+        return caller.identity == CallerIdentity::Internal || state.member(change.id).is_some();
     }
     // Earlier builds allowed an empty range only for administrators.
     !has_empty_range(op) || state.is_unrestricted(caller)

@@ -1,6 +1,6 @@
 //! Version exchange between connecting members. Versions travel in gRPC metadata, which older builds ignore.
 
-use super::is_earlier_build;
+use super::emulates_earlier_build;
 use crate::state::Version;
 use tonic::Status;
 use tonic::metadata::{MetadataMap, MetadataValue};
@@ -13,7 +13,7 @@ const CLUSTER_VERSION_KEY: &str = "gatehouse-cluster-version";
 
 /// Adds the sender's `version` to `metadata`.
 pub(in crate::node) fn attach_version(version: Version, metadata: &mut MetadataMap) {
-    if !is_earlier_build(version) {
+    if !emulates_earlier_build(version) {
         put(MEMBER_VERSION_KEY, version, metadata);
     }
 }
@@ -43,7 +43,7 @@ pub(in crate::node) fn admit(other: Version, cluster: Version) -> Result<(), Sta
 /// too old.
 pub(in crate::node) fn cluster_version_in_error(own: Version, status: &Status) -> Option<Version> {
     let cluster = get(CLUSTER_VERSION_KEY, status.metadata())?;
-    (!is_earlier_build(own)).then_some(cluster)
+    (!emulates_earlier_build(own)).then_some(cluster)
 }
 
 fn put(name: &'static str, version: Version, metadata: &mut MetadataMap) {
@@ -63,7 +63,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn rejection_of_an_older_member_names_both_versions() {
+    fn error_for_outdated_member_names_its_version_and_the_cluster_version() {
         let (old, new) = (Version::OLDEST, Version::CURRENT);
         assert!(admit(new, new).is_ok() && admit(new, old).is_ok());
         let status = admit(old, new).unwrap_err();

@@ -1,27 +1,29 @@
 //! Raises the cluster version, on the leader, as soon as every member supports a higher one.
 
 use crate::config::Config;
-use crate::node::proposal::internal::{InternalProposal, InternalProposalStatus, InternalProposer};
-use crate::node::proposal::{Proposal, RequestIds};
+use crate::node::proposal::internal::{
+    InternalProposalHandle, InternalProposalStatus, InternalProposer,
+};
+use crate::node::proposal::{Proposal, RequestIdGenerator};
 use crate::state::{Op, State, Version};
 use std::sync::Arc;
 
 /// Proposes a higher cluster version once all members support it.
-pub(in crate::node) struct VersionKeeper {
+pub(in crate::node) struct ClusterVersionUpgrader {
     /// This member's version.
     own: Version,
     proposer: InternalProposer,
     leader_term: Option<u64>,
-    raising: Option<InternalProposal>,
+    raising: Option<InternalProposalHandle>,
 }
 
-impl VersionKeeper {
+impl ClusterVersionUpgrader {
     pub(in crate::node) fn new(
         own: Version,
         config: &Config,
-        request_ids: &Arc<RequestIds>,
-    ) -> VersionKeeper {
-        VersionKeeper {
+        request_ids: &Arc<RequestIdGenerator>,
+    ) -> ClusterVersionUpgrader {
+        ClusterVersionUpgrader {
             own,
             proposer: InternalProposer::new(config, request_ids),
             leader_term: None,
@@ -53,7 +55,7 @@ impl VersionKeeper {
             return None;
         }
         if let Some(InternalProposalStatus::Pending) =
-            self.raising.as_mut().map(InternalProposal::status)
+            self.raising.as_mut().map(InternalProposalHandle::status)
         {
             return None;
         }

@@ -9,7 +9,7 @@ pub(in crate::node) mod keeper;
 
 use crate::planted::{Bug, planted};
 use crate::state::{Command, State, Version};
-use crate::wire::entry::{self, EntryError};
+use crate::wire::entry::{self, EntryDecodeError};
 use crate::wire::entry_version;
 use bytes::Bytes;
 
@@ -47,7 +47,7 @@ pub(in crate::node) fn needs_newer_cluster(needed: Version, state: &State) -> bo
 /// Whether a member with this `version` emulates an early build of the server, which happens only in simulations. Such
 /// a member sends no version to its peers, and decodes only the entries that the early build could decode. Outside
 /// simulations, a member that advertises an old version still decodes everything.
-fn is_earlier_build(version: Version) -> bool {
+fn emulates_earlier_build(version: Version) -> bool {
     cfg!(simulated) && version == Version::OLDEST
 }
 
@@ -59,10 +59,10 @@ fn is_earlier_build(version: Version) -> bool {
 pub(in crate::node) fn check_readable(
     version: Version,
     command: &Command,
-) -> Result<(), EntryError> {
+) -> Result<(), EntryDecodeError> {
     let is_newer = || entry_version::required_version(&entry::encode(command)) > version;
-    if is_earlier_build(version) && is_newer() {
-        return Err(EntryError::unknown());
+    if emulates_earlier_build(version) && is_newer() {
+        return Err(EntryDecodeError::unknown());
     }
     Ok(())
 }

@@ -10,10 +10,10 @@ mod queue;
 
 pub use queue::WatchUpdate;
 
-use super::View;
+use super::ReadView;
 use crate::planted::{Bug, planted};
-use crate::platform::ValueSetter;
-use crate::state::{ApplyError, Caller, KvRecord, KvRevision, RawRange, State, Write};
+use crate::platform::WatchedValueSetter;
+use crate::state::{ApplyError, Caller, KvRecord, KvRevision, RawRange, State, StoreWrite};
 use bytes::Bytes;
 use queue::WatchQueue;
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,9 +22,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::Notify;
 
 /// Effects of one applied log entry that are relevant to watches.
-pub(super) struct EntryEffects {
+pub(super) struct AppliedEntryEffects {
     /// The writes that applying the log entry produced.
-    pub(super) writes: Vec<Write>,
+    pub(super) writes: Vec<StoreWrite>,
     /// The state after the log entry, if that entry changed the auth state; `None` otherwise.
     pub(super) auth: Option<State>,
 }
@@ -40,15 +40,15 @@ pub(crate) struct WatchStats {
 }
 
 /// All open watches of a member.
-pub struct Watches {
+pub struct OpenWatches {
     /// Whether auth changes cancel watches that lose their permission (`--watch-auth`).
-    rechecks: bool,
+    cancels_on_permission_loss: bool,
     registry: Mutex<WatchRegistry>,
 }
 
 struct WatchRegistry {
     /// Newest read view (state snapshot). All key changes up to it have been queued for the watches.
-    view: Arc<View>,
+    view: Arc<ReadView>,
     /// Next id for a stream or a watch. Ids are never reused.
     next_id: u64,
     watches: BTreeMap<u64, RegisteredWatch>,
@@ -56,7 +56,7 @@ struct WatchRegistry {
     by_key: BTreeMap<Bytes, BTreeSet<u64>>,
     /// Ids of range watches.
     range_watches: BTreeSet<u64>,
-    streams: BTreeMap<u64, RegisteredStream>,
+    streams: BTreeMap<u64, RegisteredWatchStream>,
 }
 
 struct RegisteredWatch {
@@ -66,7 +66,7 @@ struct RegisteredWatch {
     queue: WatchQueue,
 }
 
-struct RegisteredStream {
+struct RegisteredWatchStream {
     signals: Arc<WatchStreamSignals>,
     /// Ids of the stream's open watches.
     watches: BTreeSet<u64>,
@@ -85,10 +85,10 @@ struct WatchStreamSignals {
     missed_auth_changes: AtomicBool,
 }
 
-impl Watches {
-    pub(super) fn new(view: Arc<View>, rechecks: bool) -> Watches {
-        Watches {
-            rechecks,
+impl OpenWatches {
+    pub(super) fn new(view: Arc<ReadView>, rechecks: bool) -> OpenWatches {
+        OpenWatches {
+            cancels_on_permission_loss: rechecks,
             registry: Mutex::new(WatchRegistry {
                 view,
                 next_id: 1,
@@ -103,20 +103,20 @@ impl Watches {
     /// Queues the key changes of newly applied log entries for the watches, and publishes the state snapshot `view` to
     /// readers. Both happen under one lock, so that a client never sees reads ahead of watches or the reverse.
     /// `installed` means that a raft snapshot replaced the state before these entries were applied.
-    pub(super) fn announce(
+    pub(super) fn queue_changes_and_publish(
         &self,
-        effects: Vec<EntryEffects>,
+        effects: Vec<AppliedEntryEffects>,
         installed: bool,
-        view: Arc<View>,
-        published: &ValueSetter<Arc<View>>,
+        view: Arc<ReadView>,
+        published: &WatchedValueSetter<Arc<ReadView>>,
     ) {
         let mut registry = self.lock();
         if installed {
-            registry.skip_to_snapshot(&view.state, self.rechecks);
+            registry.skip_to_snapshot(&view.state, self.cancels_on_permission_loss);
         }
-        for EntryEffects { writes, auth } in effects {
+        for AppliedEntryEffects { writes, auth } in effects {
             for write in writes {
-                if let Write::Kv(at, record) = write {
+                if let StoreWrite::Kv(at, record) = write {
                     registry.changed(at, &record);
                     if planted(Bug::WatchEventDuplicated) && at.sub == 1 {
                         registry.changed(at, &record);
@@ -125,9 +125,9 @@ impl Watches {
             }
             if let Some(state) = auth {
                 registry.notify_auth_change();
-                if self.rechecks {
+                if self.cancels_on_permission_loss {
                     let revision = state.meta().kv_revision;
-                    registry.recheck(&state, revision);
+                    registry.cancel_unauthorised_watches(&state, revision);
                 }
             }
         }
@@ -143,7 +143,7 @@ impl Watches {
         let signals = Arc::<WatchStreamSignals>::default();
         let mut registry = self.lock();
         let number = registry.allocate_id();
-        let stream = RegisteredStream {
+        let stream = RegisteredWatchStream {
             signals: Arc::clone(&signals),
             watches: BTreeSet::new(),
             ready: BTreeSet::new(),
@@ -200,13 +200,13 @@ impl WatchRegistry {
 
     /// Cancels the watches whose callers lack the permission for them in `state`. Those watches receive no events after
     /// `revision`.
-    fn recheck(&mut self, state: &State, revision: i64) {
+    fn cancel_unauthorised_watches(&mut self, state: &State, revision: i64) {
         if planted(Bug::WatchSurvivesRevocation) {
             return;
         }
         for (number, watch) in &mut self.watches {
             if let Err(reason) = state.permit_open_watch(&watch.caller, &watch.range)
-                && watch.queue.end(revision, reason)
+                && watch.queue.cancel(revision, reason)
             {
                 mark_ready(&mut self.streams, watch.stream, *number);
             }
@@ -226,7 +226,7 @@ impl WatchRegistry {
         let seen = self.view.state.meta().kv_revision;
         self.notify_auth_change();
         if rechecks {
-            self.recheck(state, seen);
+            self.cancel_unauthorised_watches(state, seen);
         }
         let hides_auth_changes = rechecks
             && state.auth_revision() != self.view.state.auth_revision()
@@ -264,7 +264,7 @@ impl WatchRegistry {
     }
 }
 
-fn mark_ready(streams: &mut BTreeMap<u64, RegisteredStream>, stream: u64, watch: u64) {
+fn mark_ready(streams: &mut BTreeMap<u64, RegisteredWatchStream>, stream: u64, watch: u64) {
     if let Some(stream) = streams.get_mut(&stream) {
         stream.ready.insert(watch);
         stream.signals.wake.notify_one();
@@ -273,7 +273,7 @@ fn mark_ready(streams: &mut BTreeMap<u64, RegisteredStream>, stream: u64, watch:
 
 /// The watches of one client stream.
 pub struct WatchStream {
-    watches: Arc<Watches>,
+    watches: Arc<OpenWatches>,
     id: u64,
     signals: Arc<WatchStreamSignals>,
 }
@@ -287,7 +287,7 @@ impl WatchStream {
         caller: Caller,
         range: RawRange,
         start: i64,
-    ) -> (Arc<View>, Result<u64, ApplyError>) {
+    ) -> (Arc<ReadView>, Result<u64, ApplyError>) {
         let mut registry = self.watches.lock();
         let view = Arc::clone(&registry.view);
         if let Err(error) = view.state.permit_watch(&caller, &range) {
@@ -361,7 +361,7 @@ impl WatchStream {
     /// # Errors
     /// Returns the newest read view (state snapshot) if the store has reached `revision` in the meantime. The watch is
     /// then still behind, and must continue reading from that read view.
-    pub fn caught_up(&self, watch: u64, revision: i64) -> Result<(), Arc<View>> {
+    pub fn caught_up(&self, watch: u64, revision: i64) -> Result<(), Arc<ReadView>> {
         let mut registry = self.watches.lock();
         let view = Arc::clone(&registry.view);
         if view.state.meta().kv_revision >= revision {
@@ -381,7 +381,7 @@ impl WatchStream {
     }
 
     /// Returns the newest read view (state snapshot). All key changes up to it have been queued for the watches.
-    pub fn view(&self) -> Arc<View> {
+    pub fn view(&self) -> Arc<ReadView> {
         Arc::clone(&self.watches.lock().view)
     }
 }

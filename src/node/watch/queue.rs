@@ -1,7 +1,7 @@
 //! The undelivered events of one watch. They are queued in memory up to a limit. Beyond that limit, the queue only
 //! records the revision from which the watch must read the missed changes from the store.
 
-use crate::node::View;
+use crate::node::ReadView;
 use crate::planted::{Bug, planted};
 use crate::state::{ApplyError, KvRecord, KvRevision};
 use std::sync::Arc;
@@ -24,7 +24,7 @@ pub struct WatchUpdate {
     pub ended: Option<(i64, ApplyError)>,
     /// Newest read view (state snapshot) at the time of this update. All key changes up to it have been queued for the
     /// watches.
-    pub view: Arc<View>,
+    pub view: Arc<ReadView>,
 }
 
 #[derive(Default)]
@@ -87,7 +87,7 @@ impl WatchQueue {
     }
 
     /// Cancels the watch, so that nothing after `revision` is delivered. Returns false if it was already cancelled.
-    pub(super) fn end(&mut self, revision: i64, reason: ApplyError) -> bool {
+    pub(super) fn cancel(&mut self, revision: i64, reason: ApplyError) -> bool {
         let first = self.ended.is_none();
         if first {
             self.ended = Some((revision, reason));
@@ -109,7 +109,7 @@ impl WatchQueue {
         self.behind.is_some() || self.is_reading_store
     }
 
-    pub(super) fn take(&mut self, view: Arc<View>) -> WatchUpdate {
+    pub(super) fn take(&mut self, view: Arc<ReadView>) -> WatchUpdate {
         self.bytes = 0;
         let behind = self.behind.take();
         self.is_reading_store |= behind.is_some();
@@ -132,7 +132,7 @@ mod tests {
     use super::WatchQueue;
 
     #[test]
-    fn falling_behind_never_rewinds_before_the_start_revision() {
+    fn lagging_watch_never_reads_from_before_its_start_revision() {
         let mut queue = WatchQueue::default();
         queue.set_start_revision(33);
         queue.fall_behind(8);

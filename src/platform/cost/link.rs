@@ -1,7 +1,7 @@
 //! A simulated network link with limited bandwidth. The connections on it take turns, one packet each, as TCP
 //! connections do at a bottleneck. Within one connection, all data, including pings, queues behind earlier writes.
 
-use crate::platform::Sleep;
+use crate::platform::SingleTimerSleep;
 use bytes::{Buf as _, Bytes};
 use std::io::Result;
 use std::pin::Pin;
@@ -24,18 +24,18 @@ const TIMER_RESOLUTION: Duration = Duration::from_millis(1);
 
 /// One direction of a simulated network link between two hosts, with limited bandwidth. Clones share the bandwidth.
 #[derive(Clone)]
-pub(super) struct Link {
+pub(super) struct SimNetworkLink {
     bytes_per_second: u64,
     busy_until: Arc<Mutex<Option<Instant>>>,
 }
 
-impl Link {
-    pub(super) fn new(bytes_per_second: u64) -> Link {
+impl SimNetworkLink {
+    pub(super) fn new(bytes_per_second: u64) -> SimNetworkLink {
         assert!(
             bytes_per_second > 0,
             "the bandwidth of a link must be positive"
         );
-        Link {
+        SimNetworkLink {
             bytes_per_second,
             busy_until: Arc::default(),
         }
@@ -58,17 +58,17 @@ impl Link {
     }
 }
 
-/// A stream whose incoming bytes are rate-limited by a [`Link`]. Without one, the stream has no bandwidth limit.
+/// A stream whose incoming bytes are rate-limited by a [`SimNetworkLink`]. Without one, the stream has no bandwidth limit.
 pub(crate) struct ThrottledStream<S> {
     stream: S,
-    link: Option<Link>,
+    link: Option<SimNetworkLink>,
     packet: Bytes,
     /// Timer that fires when `packet` arrives.
-    arrival: Option<Sleep>,
+    arrival: Option<SingleTimerSleep>,
 }
 
 impl<S> ThrottledStream<S> {
-    pub(super) fn new(stream: S, link: Option<Link>) -> ThrottledStream<S> {
+    pub(super) fn new(stream: S, link: Option<SimNetworkLink>) -> ThrottledStream<S> {
         ThrottledStream {
             stream,
             link,
@@ -94,7 +94,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for ThrottledStream<S> {
             ready!(Pin::new(&mut this.stream).poll_read(cx, &mut packet))?;
             this.packet = Bytes::copy_from_slice(packet.filled());
             let delay = link.transmit(this.packet.len());
-            this.arrival = (delay >= TIMER_RESOLUTION).then(|| Sleep::new(delay));
+            this.arrival = (delay >= TIMER_RESOLUTION).then(|| SingleTimerSleep::new(delay));
         }
         if let Some(arrival) = &mut this.arrival {
             ready!(Pin::new(arrival).poll(cx));

@@ -29,7 +29,7 @@ mod real {
 
 #[cfg(simulated)]
 mod simulated {
-    use super::link::{Link, ThrottledStream};
+    use super::link::{SimNetworkLink, ThrottledStream};
     use std::cell::{Cell, RefCell};
     use std::collections::BTreeMap;
     use std::net::IpAddr;
@@ -40,7 +40,7 @@ mod simulated {
     pub(crate) type Socket = ThrottledStream<TcpStream>;
 
     thread_local! {
-        static LINKS: RefCell<BTreeMap<(IpAddr, IpAddr), Link>> = RefCell::default();
+        static LINKS: RefCell<BTreeMap<(IpAddr, IpAddr), SimNetworkLink>> = RefCell::default();
         static CONNECT_TIME: Cell<Duration> = const { Cell::new(Duration::ZERO) };
         static ROW_COSTS: RefCell<Vec<Duration>> = RefCell::default();
     }
@@ -51,7 +51,9 @@ mod simulated {
     /// # Panics
     /// Panics if `bytes_per_second` is 0.
     pub fn limit_bandwidth(from: IpAddr, to: IpAddr, bytes_per_second: u64) {
-        LINKS.with_borrow_mut(|links| links.insert((from, to), Link::new(bytes_per_second)));
+        LINKS.with_borrow_mut(|links| {
+            links.insert((from, to), SimNetworkLink::new(bytes_per_second))
+        });
     }
 
     /// Sets the duration of every TCP handshake. By default, the simulated network completes a handshake immediately.

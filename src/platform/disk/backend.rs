@@ -6,17 +6,17 @@ use std::ops::Bound;
 
 /// An open file on a real or simulated disk. Dropping it releases the file lock.
 #[derive(Debug)]
-pub struct Backend(Box<dyn StorageBackend>);
+pub struct DiskFile(Box<dyn StorageBackend>);
 
-impl Backend {
-    pub(super) fn new(backend: impl StorageBackend) -> Backend {
-        Backend(Box::new(backend))
+impl DiskFile {
+    pub(super) fn new(backend: impl StorageBackend) -> DiskFile {
+        DiskFile(Box::new(backend))
     }
 }
 
 type LockResult<T> = Result<T, BackendError>;
 
-impl StorageBackend for Backend {
+impl StorageBackend for DiskFile {
     fn len(&self) -> io::Result<u64> {
         self.0.len()
     }

@@ -9,7 +9,7 @@ const SECTOR: usize = 512;
 /// buffer, so reusing a batch needs no allocation. For scale: a small database commit makes seven writes, 25 kB in
 /// total.
 #[derive(Debug, Default)]
-pub(super) struct WriteBatch {
+pub(super) struct SimWriteBatch {
     operations: Vec<FileOperation>,
     bytes: Vec<u8>,
 }
@@ -25,7 +25,7 @@ enum FileOperation {
     SetLen(usize),
 }
 
-impl WriteBatch {
+impl SimWriteBatch {
     pub(super) fn write(&mut self, offset: usize, data: &[u8]) {
         let start = self.bytes.len();
         self.bytes.extend_from_slice(data);
@@ -63,8 +63,8 @@ impl WriteBatch {
 
     /// Returns the part of the batch that survives a power cut. Each operation is randomly lost, complete, or applied
     /// to some of its sectors only.
-    pub(super) fn torn(&self, rng: &mut SeededRng) -> WriteBatch {
-        let mut torn = WriteBatch::default();
+    pub(super) fn torn(&self, rng: &mut SeededRng) -> SimWriteBatch {
+        let mut torn = SimWriteBatch::default();
         for operation in &self.operations {
             match *operation {
                 FileOperation::Write { offset, start, len } => {

@@ -1,6 +1,6 @@
 //! The bytes of one file on a simulated disk.
 
-use super::batch::{WriteBatch, write};
+use super::batch::{SimWriteBatch, write};
 use super::space::{AllocatedBlocks, BLOCK};
 use crate::platform::seeded_rng::SeededRng;
 
@@ -11,7 +11,7 @@ pub(super) struct SimFileContent {
     /// The file's contents that are certain to survive a power cut.
     pub(super) durable: Vec<u8>,
     /// The operations since the last sync.
-    pub(super) unsynced: WriteBatch,
+    pub(super) unsynced: SimWriteBatch,
     pub(super) space: AllocatedBlocks,
 }
 

@@ -17,12 +17,12 @@ pub enum DiskOperation {
 /// Numbers of upcoming writes and of upcoming syncs that will fail on a simulated disk. `u64::MAX` means that all of
 /// them fail.
 #[derive(Debug, Default)]
-pub(super) struct InjectedErrors {
+pub(super) struct InjectedDiskErrors {
     writes: u64,
     syncs: u64,
 }
 
-impl InjectedErrors {
+impl InjectedDiskErrors {
     /// Makes the next `times` operations of this kind fail, or all of them if `times` is `None`.
     pub(super) fn set(&mut self, operation: DiskOperation, times: Option<u64>) {
         *self.remaining_mut(operation) = times.unwrap_or(u64::MAX);

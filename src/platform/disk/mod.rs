@@ -23,17 +23,17 @@ mod slot;
 #[cfg(simulated)]
 mod space;
 
-pub use backend::Backend;
+pub use backend::DiskFile;
 pub use file::REPLACE;
 #[cfg(simulated)]
 pub use injected_errors::DiskOperation;
-pub use register::Register;
+pub use register::CommitRegister;
 #[cfg(simulated)]
 pub use sim_disk::{DiskCounters, SimDisk};
-pub use slot::{REGISTER_BYTES, Slot};
+pub use slot::{CommitRegisterSlot, REGISTER_BYTES};
 
 use super::random_u64;
-use register::file::FileRegister;
+use register::file::CommitRegisterFile;
 #[cfg(simulated)]
 use sim_file::SimFile;
 use std::fmt;
@@ -52,10 +52,10 @@ const BLOBS_EXTENSION: &str = "blobs";
 
 /// The disk of one member. Clones refer to the same disk.
 #[derive(Clone, Debug)]
-pub struct Disk(DiskMedium);
+pub struct Disk(RealOrSimulatedDisk);
 
 #[derive(Clone, Debug)]
-enum DiskMedium {
+enum RealOrSimulatedDisk {
     File(PathBuf),
     #[cfg(simulated)]
     Simulated(SimDisk),
@@ -64,9 +64,9 @@ enum DiskMedium {
 impl fmt::Display for Disk {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.0 {
-            DiskMedium::File(path) => path.display().fmt(f),
+            RealOrSimulatedDisk::File(path) => path.display().fmt(f),
             #[cfg(simulated)]
-            DiskMedium::Simulated(_) => f.write_str("simulated disk"),
+            RealOrSimulatedDisk::Simulated(_) => f.write_str("simulated disk"),
         }
     }
 }
@@ -75,13 +75,13 @@ impl Disk {
     /// Creates a disk whose database is the file at `path`. The file and any missing directories are created on first
     /// open.
     pub fn file(path: PathBuf) -> Disk {
-        Disk(DiskMedium::File(path))
+        Disk(RealOrSimulatedDisk::File(path))
     }
 
     /// Creates a disk backed by a [`SimDisk`].
     #[cfg(simulated)]
     pub fn simulated(disk: SimDisk) -> Disk {
-        Disk(DiskMedium::Simulated(disk))
+        Disk(RealOrSimulatedDisk::Simulated(disk))
     }
 
     /// Opens the database file for redb: `Database::builder().create_with_backend(disk.backend()?)`.
@@ -93,12 +93,12 @@ impl Disk {
     /// Returns an I/O error that names the file. Its kind is `ResourceBusy` if another process has the file open. Its
     /// kind is `InvalidData` if the file is empty or starts with zeros although it once held a complete database
     /// ([`Disk::mark_initialised`]).
-    pub fn backend(&self) -> io::Result<Backend> {
+    pub fn backend(&self) -> io::Result<DiskFile> {
         match &self.0 {
-            DiskMedium::File(path) => Ok(Backend::new(file::open(path)?)),
+            RealOrSimulatedDisk::File(path) => Ok(DiskFile::new(file::open(path)?)),
             #[cfg(simulated)]
-            DiskMedium::Simulated(disk) => {
-                let backend = Backend::new(SimFile::store(disk));
+            RealOrSimulatedDisk::Simulated(disk) => {
+                let backend = DiskFile::new(SimFile::store(disk));
                 interrupted_creation::discard(&backend)?;
                 Ok(backend)
             }
@@ -111,14 +111,14 @@ impl Disk {
     ///
     /// # Errors
     /// Returns an I/O error that names the file.
-    pub fn journal(&self) -> io::Result<Backend> {
+    pub fn journal(&self) -> io::Result<DiskFile> {
         match &self.0 {
-            DiskMedium::File(path) => {
+            RealOrSimulatedDisk::File(path) => {
                 let journal = file::open_auxiliary(&path.with_extension(JOURNAL_EXTENSION))?;
-                Ok(Backend::new(journal))
+                Ok(DiskFile::new(journal))
             }
             #[cfg(simulated)]
-            DiskMedium::Simulated(disk) => Ok(Backend::new(SimFile::journal(disk))),
+            RealOrSimulatedDisk::Simulated(disk) => Ok(DiskFile::new(SimFile::journal(disk))),
         }
     }
 
@@ -126,14 +126,14 @@ impl Disk {
     ///
     /// # Errors
     /// Returns an I/O error that names the file.
-    pub fn blobs(&self) -> io::Result<Backend> {
+    pub fn blobs(&self) -> io::Result<DiskFile> {
         match &self.0 {
-            DiskMedium::File(path) => {
+            RealOrSimulatedDisk::File(path) => {
                 let blobs = file::open_auxiliary(&path.with_extension(BLOBS_EXTENSION))?;
-                Ok(Backend::new(blobs))
+                Ok(DiskFile::new(blobs))
             }
             #[cfg(simulated)]
-            DiskMedium::Simulated(disk) => Ok(Backend::new(SimFile::blobs(disk))),
+            RealOrSimulatedDisk::Simulated(disk) => Ok(DiskFile::new(SimFile::blobs(disk))),
         }
     }
 
@@ -142,11 +142,11 @@ impl Disk {
     ///
     /// # Errors
     /// Returns an I/O error that names the file.
-    pub fn open_replacement(&self) -> io::Result<Backend> {
+    pub fn open_replacement(&self) -> io::Result<DiskFile> {
         match &self.0 {
-            DiskMedium::File(path) => Ok(Backend::new(file::open_replacement(path)?)),
+            RealOrSimulatedDisk::File(path) => Ok(DiskFile::new(file::open_replacement(path)?)),
             #[cfg(simulated)]
-            DiskMedium::Simulated(disk) => Ok(Backend::new(SimFile::unnamed(disk))),
+            RealOrSimulatedDisk::Simulated(disk) => Ok(DiskFile::new(SimFile::unnamed(disk))),
         }
     }
 
@@ -158,9 +158,9 @@ impl Disk {
     /// the new file is the database.
     pub fn replace(&self) -> io::Result<()> {
         match &self.0 {
-            DiskMedium::File(path) => file::replace(path),
+            RealOrSimulatedDisk::File(path) => file::replace(path),
             #[cfg(simulated)]
-            DiskMedium::Simulated(disk) => disk.rename_newest_to_store(),
+            RealOrSimulatedDisk::Simulated(disk) => disk.rename_newest_to_store(),
         }
     }
 
@@ -170,35 +170,37 @@ impl Disk {
     /// Returns an I/O error that names the file.
     pub fn discard(&self) -> io::Result<()> {
         match &self.0 {
-            DiskMedium::File(path) => file::discard(path),
+            RealOrSimulatedDisk::File(path) => file::discard(path),
             // An unnamed simulated file is freed when its last handle is closed.
             #[cfg(simulated)]
-            DiskMedium::Simulated(_) => Ok(()),
+            RealOrSimulatedDisk::Simulated(_) => Ok(()),
         }
     }
 
-    /// Returns the [`Register`], the small file next to the database that holds the store's commit counter. Open the
+    /// Returns the [`CommitRegister`], the small file next to the database that holds the store's commit counter. Open the
     /// database first, because its lock excludes other processes.
-    pub fn register(&self) -> Register {
-        Register(match &self.0 {
-            DiskMedium::File(path) => register::RegisterMedium::File(FileRegister::new(
-                path.with_extension(REGISTER_EXTENSION),
-            )),
+    pub fn register(&self) -> CommitRegister {
+        CommitRegister(match &self.0 {
+            RealOrSimulatedDisk::File(path) => register::RealOrSimulatedCommitRegister::File(
+                CommitRegisterFile::new(path.with_extension(REGISTER_EXTENSION)),
+            ),
             #[cfg(simulated)]
-            DiskMedium::Simulated(disk) => register::RegisterMedium::Simulated {
-                disk: disk.clone(),
-                epoch: disk.opened_epoch(),
-            },
+            RealOrSimulatedDisk::Simulated(disk) => {
+                register::RealOrSimulatedCommitRegister::Simulated {
+                    disk: disk.clone(),
+                    epoch: disk.opened_epoch(),
+                }
+            }
         })
     }
 
     /// Generates a random id that distinguishes a new store from all others.
     pub fn generate_store_id(&self) -> u64 {
         match &self.0 {
-            DiskMedium::File(_) => random_u64(),
+            RealOrSimulatedDisk::File(_) => random_u64(),
             // Use the disk's own seed, so that the member's random sequence is not affected.
             #[cfg(simulated)]
-            DiskMedium::Simulated(disk) => disk.generate_store_id(),
+            RealOrSimulatedDisk::Simulated(disk) => disk.generate_store_id(),
         }
     }
 
@@ -209,9 +211,9 @@ impl Disk {
     /// Returns an I/O error that names the file.
     pub fn mark_initialised(&self) -> io::Result<()> {
         match &self.0 {
-            DiskMedium::File(path) => file::mark_initialised(path),
+            RealOrSimulatedDisk::File(path) => file::mark_initialised(path),
             #[cfg(simulated)]
-            DiskMedium::Simulated(_) => Ok(()),
+            RealOrSimulatedDisk::Simulated(_) => Ok(()),
         }
     }
 
@@ -226,9 +228,9 @@ impl Disk {
     /// Returns an error if the simulated power was cut. The data of those syncs may then be lost.
     pub async fn barrier(&self) -> io::Result<()> {
         match &self.0 {
-            DiskMedium::File(_) => Ok(()),
+            RealOrSimulatedDisk::File(_) => Ok(()),
             #[cfg(simulated)]
-            DiskMedium::Simulated(disk) => disk.barrier().await,
+            RealOrSimulatedDisk::Simulated(disk) => disk.barrier().await,
         }
     }
 }

@@ -10,11 +10,11 @@
 //!
 //! Other faults are in `sim_faults.rs`. Syncs that falsely report success and lost directory entries are not modelled.
 
-use super::batch::WriteBatch;
+use super::batch::SimWriteBatch;
 use super::content::SimFileContent;
-use super::injected_errors::{DiskOperation, InjectedErrors, io_error};
-use super::sim_register::SimRegister;
-use super::slot::Slot;
+use super::injected_errors::{DiskOperation, InjectedDiskErrors, io_error};
+use super::sim_register::SimCommitRegister;
+use super::slot::CommitRegisterSlot;
 use crate::platform::seeded_rng::SeededRng;
 use std::collections::VecDeque;
 use std::io;
@@ -26,7 +26,8 @@ use tokio::time::Instant;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 /// Default range of the time that a sync takes to become durable, modelled on a lightly loaded SSD.
-const LATENCY: Range<Duration> = Duration::from_micros(500)..Duration::from_micros(4_500);
+const DEFAULT_SYNC_LATENCY: Range<Duration> =
+    Duration::from_micros(500)..Duration::from_micros(4_500);
 
 /// Maximum number of empty write batches kept for reuse. A member that waits for each sync to complete before the next
 /// needs only one.
@@ -62,9 +63,9 @@ pub(super) const BLOBS: FileNumber = 2;
 
 /// A file sync or rename that has been issued but is not durable yet.
 #[derive(Debug)]
-enum SealedChange {
+enum PendingDiskChange {
     /// The writes to a file that one sync covers.
-    Writes(FileNumber, WriteBatch),
+    Writes(FileNumber, SimWriteBatch),
     /// A rename that makes this file the database.
     RenameToStore(FileNumber),
 }
@@ -78,10 +79,10 @@ pub(super) struct SimDiskState {
     /// The file that would be the database after a power cut.
     durable_store: FileNumber,
     /// File syncs and renames that have been issued but are not durable yet, oldest first.
-    sealed: VecDeque<SealedChange>,
+    sealed: VecDeque<PendingDiskChange>,
     /// Sequence number of the first change in `sealed`, counted since the disk was created.
     first_sealed: u64,
-    spare: Vec<WriteBatch>,
+    spare: Vec<SimWriteBatch>,
     /// Number of power cuts so far (the epoch). A file handle fails if it was opened before the latest power cut.
     epoch: u64,
     /// Power cut count (`epoch`) at the time the database was last opened, or `None` if it was never opened.
@@ -94,12 +95,12 @@ pub(super) struct SimDiskState {
     latency_rng: SeededRng,
     crash_rng: SeededRng,
     counters: DiskCounters,
-    register: SimRegister,
+    register: SimCommitRegister,
     /// Maximum number of blocks that all files together may use.
     blocks_max: Option<usize>,
     /// Whether a sync has been issued since the last write. That sync need not have become durable yet.
-    synced: bool,
-    pub(super) injected_errors: InjectedErrors,
+    sync_issued_after_last_write: bool,
+    pub(super) injected_errors: InjectedDiskErrors,
     pub(super) stalled: bool,
     pub(super) is_corrupted: bool,
     /// Whether bit rot has been injected, or announced in advance with `expect_rot`.
@@ -125,15 +126,15 @@ impl SimDisk {
             epoch: 0,
             opened_epoch: None,
             cut_countdown: None,
-            latency: LATENCY,
-            base_latency: LATENCY,
+            latency: DEFAULT_SYNC_LATENCY,
+            base_latency: DEFAULT_SYNC_LATENCY,
             latency_rng: SeededRng::new(seeds.next()),
             crash_rng: SeededRng::new(seeds.next()),
             counters: DiskCounters::default(),
-            register: SimRegister::new(seeds.next()),
+            register: SimCommitRegister::new(seeds.next()),
             blocks_max: None,
-            synced: true,
-            injected_errors: InjectedErrors::default(),
+            sync_issued_after_last_write: true,
+            injected_errors: InjectedDiskErrors::default(),
             stalled: false,
             is_corrupted: false,
             expects_corruption: false,
@@ -186,14 +187,16 @@ impl SimDisk {
         state.first_sealed += sealed.len() as u64;
         for (index, sealed) in (0_u64..).zip(&sealed) {
             match sealed {
-                SealedChange::Writes(file, batch) if index == kept => {
+                PendingDiskChange::Writes(file, batch) if index == kept => {
                     let durable = &mut state.files[*file].durable;
                     batch.torn(&mut state.crash_rng).apply(durable);
                 }
-                SealedChange::Writes(file, batch) => batch.apply(&mut state.files[*file].durable),
+                PendingDiskChange::Writes(file, batch) => {
+                    batch.apply(&mut state.files[*file].durable)
+                }
                 // A rename is atomic, so it cannot be torn.
-                SealedChange::RenameToStore(_) if index == kept => {}
-                SealedChange::RenameToStore(file) => state.durable_store = *file,
+                PendingDiskChange::RenameToStore(_) if index == kept => {}
+                PendingDiskChange::RenameToStore(file) => state.durable_store = *file,
             }
             if index == kept {
                 break;
@@ -209,7 +212,7 @@ impl SimDisk {
             file.unsynced.clear();
             file.visible.clone_from(&file.durable);
         }
-        state.synced = true;
+        state.sync_issued_after_last_write = true;
     }
 
     /// Empties the disk to free its memory, and invalidates all open handles.
@@ -303,7 +306,7 @@ impl SimDisk {
     pub(super) fn rename_newest_to_store(&self) -> io::Result<()> {
         let mut state = self.begin_operation(self.opened_epoch())?;
         state.store = state.files.len() - 1;
-        let named = SealedChange::RenameToStore(state.store);
+        let named = PendingDiskChange::RenameToStore(state.store);
         state.sealed.push_back(named);
         Ok(())
     }
@@ -322,16 +325,20 @@ impl SimDisk {
         self.state().register.generate_store_id()
     }
 
-    pub(super) fn read_register(&self, epoch: u64) -> io::Result<Option<[Slot; 2]>> {
+    pub(super) fn read_register(&self, epoch: u64) -> io::Result<Option<[CommitRegisterSlot; 2]>> {
         Ok(self.lock_for_epoch(epoch)?.register.read())
     }
 
-    pub(super) fn replace_register(&self, epoch: u64, content: Slot) -> io::Result<()> {
+    pub(super) fn replace_register(
+        &self,
+        epoch: u64,
+        content: CommitRegisterSlot,
+    ) -> io::Result<()> {
         self.lock_for_epoch(epoch)?.register.replace(content);
         Ok(())
     }
 
-    pub(super) fn set_register(&self, epoch: u64, content: Slot) -> io::Result<()> {
+    pub(super) fn set_register(&self, epoch: u64, content: CommitRegisterSlot) -> io::Result<()> {
         let mut state = self.lock_for_epoch(epoch)?;
         let now = Instant::now();
         if !state.stalled {
@@ -394,7 +401,7 @@ impl SimDisk {
         let allocation = state.files[file].space.allocate(offset..end, free);
         state.record_failure(allocation)?;
         state.files[file].write(offset, data);
-        state.synced = false;
+        state.sync_issued_after_last_write = false;
         state.counters.writes += 1;
         state.counters.bytes += data.len() as u64;
         Ok(())
@@ -412,14 +419,16 @@ impl SimDisk {
         let mut state = self.begin_operation(epoch)?;
         state.counters.syncs += 1;
         if let Err(error) = state.check_fault(DiskOperation::Sync) {
-            state.tear(file);
+            state.apply_failed_sync(file);
             return Err(error);
         }
-        state.synced = true;
+        state.sync_issued_after_last_write = true;
         if !state.files[file].unsynced.is_empty() {
             let empty = state.spare.pop().unwrap_or_default();
             let full = std::mem::replace(&mut state.files[file].unsynced, empty);
-            state.sealed.push_back(SealedChange::Writes(file, full));
+            state
+                .sealed
+                .push_back(PendingDiskChange::Writes(file, full));
         }
         Ok(())
     }
@@ -473,7 +482,7 @@ impl SimDiskState {
 
     /// Returns whether there has been a write since the last sync, which means that a commit is in progress.
     pub(super) fn is_in_commit(&self) -> bool {
-        !self.synced
+        !self.sync_issued_after_last_write
     }
 
     /// Limits the disk to `blocks` further blocks. `None` removes the limit.
@@ -521,12 +530,12 @@ impl SimDiskState {
 
     /// Simulates the effect of a failed sync on `file`. A random subset of the sectors written since the last sync will
     /// still become durable, and the others never will.
-    fn tear(&mut self, file: FileNumber) {
+    fn apply_failed_sync(&mut self, file: FileNumber) {
         let open = &mut self.files[file].unsynced;
         let torn = open.torn(&mut self.fault_rng);
         open.clear();
         if !torn.is_empty() {
-            self.sealed.push_back(SealedChange::Writes(file, torn));
+            self.sealed.push_back(PendingDiskChange::Writes(file, torn));
         }
     }
 
@@ -539,8 +548,8 @@ impl SimDiskState {
             );
             self.first_sealed += 1;
             let (file, mut batch) = match sealed {
-                SealedChange::Writes(file, batch) => (file, batch),
-                SealedChange::RenameToStore(file) => {
+                PendingDiskChange::Writes(file, batch) => (file, batch),
+                PendingDiskChange::RenameToStore(file) => {
                     self.durable_store = file;
                     continue;
                 }

@@ -1,24 +1,24 @@
 //! The commit register (the small file that holds the commit counter) of a simulated disk, with crash semantics.
 
-use super::slot::Slot;
+use super::slot::CommitRegisterSlot;
 use crate::platform::seeded_rng::SeededRng;
 use tokio::time::Instant;
 
 /// Simulated file that holds the commit counter. It has two durable copies of the value (slots), which are written
 /// alternately, and tracks the writes that are not durable yet.
 #[derive(Debug)]
-pub(super) struct SimRegister {
-    durable: Option<[Slot; 2]>,
+pub(super) struct SimCommitRegister {
+    durable: Option<[CommitRegisterSlot; 2]>,
     next: usize,
     /// The write whose sync is in progress, with the time at which that sync completes.
-    pending: Option<(Slot, Instant)>,
-    queued: Option<Slot>,
+    pending: Option<(CommitRegisterSlot, Instant)>,
+    queued: Option<CommitRegisterSlot>,
     rng: SeededRng,
 }
 
-impl SimRegister {
-    pub(super) fn new(seed: u64) -> SimRegister {
-        SimRegister {
+impl SimCommitRegister {
+    pub(super) fn new(seed: u64) -> SimCommitRegister {
+        SimCommitRegister {
             durable: None,
             next: 0,
             pending: None,
@@ -34,24 +34,24 @@ impl SimRegister {
 
     /// Returns both stored copies (slots) of the commit counter as a restarted member reads them. As with a real file,
     /// they include a write that was not synced.
-    pub(super) fn read(&mut self) -> Option<[Slot; 2]> {
+    pub(super) fn read(&mut self) -> Option<[CommitRegisterSlot; 2]> {
         self.queued = None;
         self.finish_sync();
         self.durable
     }
 
-    pub(super) fn replace(&mut self, content: Slot) {
+    pub(super) fn replace(&mut self, content: CommitRegisterSlot) {
         self.durable = Some([content; 2]);
         (self.next, self.pending, self.queued) = (0, None, None);
     }
 
     /// Writes `content` and starts a sync that completes at the time `sync_completes_at`. If a sync is already in
     /// progress, queues `content` instead.
-    pub(super) fn set(&mut self, content: Slot, synced: Instant) {
+    pub(super) fn set(&mut self, content: CommitRegisterSlot, sync_completes_at: Instant) {
         if self.pending.is_some() {
             self.queued = Some(content);
         } else {
-            self.pending = Some((content, synced));
+            self.pending = Some((content, sync_completes_at));
         }
     }
 
@@ -122,10 +122,10 @@ mod tests {
     }
 
     #[test]
-    fn crash_leaves_one_slot_intact_and_never_the_queued_write() {
+    fn crash_leaves_one_commit_counter_copy_intact_and_drops_queued_write() {
         let mut outcomes = BTreeSet::new();
         for seed in 0..100 {
-            let mut register = SimRegister::new(seed);
+            let mut register = SimCommitRegister::new(seed);
             register.replace([1; REGISTER_BYTES]);
             register.set([2; REGISTER_BYTES], later());
             register.finish_sync();
@@ -140,8 +140,8 @@ mod tests {
     }
 
     #[test]
-    fn unsynced_write_survives_process_kill() {
-        let mut register = SimRegister::new(1);
+    fn unsynced_commit_counter_write_survives_process_kill() {
+        let mut register = SimCommitRegister::new(1);
         assert_eq!(register.read(), None);
         register.replace([1; REGISTER_BYTES]);
         register.set([2; REGISTER_BYTES], later());
@@ -150,8 +150,8 @@ mod tests {
     }
 
     #[test]
-    fn completed_sync_survives_crash() {
-        let mut register = SimRegister::new(1);
+    fn synced_commit_counter_write_survives_crash() {
+        let mut register = SimCommitRegister::new(1);
         register.replace([1; REGISTER_BYTES]);
         let synced = later();
         register.set([2; REGISTER_BYTES], synced);

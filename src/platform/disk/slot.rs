@@ -6,4 +6,4 @@
 pub const REGISTER_BYTES: usize = 64;
 
 /// The bytes of one of the two copies (slots) of the value in the commit counter's file.
-pub type Slot = [u8; REGISTER_BYTES];
+pub type CommitRegisterSlot = [u8; REGISTER_BYTES];

@@ -1,8 +1,10 @@
 //! Opens one HTTP/2 client connection.
 
 use super::abortable_stream::{AbortHandle, AbortableStream};
-use super::idle_timeout::IdleTimeout;
-use super::{ClientTls, Executor, Io, Keepalive, MAX_CONCURRENT_STREAMS, Timer};
+use super::idle_timeout::IdleTimeoutStream;
+use super::{
+    ClientTls, FlushFilterStream, HyperExecutor, HyperTimer, Keepalive, MAX_CONCURRENT_STREAMS,
+};
 use crate::platform::cost::{charge_connect, socket};
 use hyper::client::conn::http2::{self, SendRequest};
 use hyper_util::rt::TokioIo;
@@ -60,8 +62,9 @@ pub(super) async fn dial(
         let stream = connect
             .await
             .map_err(|error| Status::unavailable(format!("connect to {address}: {error}")))?;
-        let (io, pings) = IdleTimeout::new(socket(stream), options.keepalive, counts_progress);
-        let (io, abort_handle) = AbortableStream::new(Io::new(io));
+        let (io, pings) =
+            IdleTimeoutStream::new(socket(stream), options.keepalive, counts_progress);
+        let (io, abort_handle) = AbortableStream::new(FlushFilterStream::new(io));
         let sender = match tls {
             None => handshake(io, pings).await?,
             Some(tls) => {
@@ -88,14 +91,14 @@ async fn handshake(
     io: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
     keepalive: Option<Keepalive>,
 ) -> Result<SendRequest<Body>, Status> {
-    let mut builder = http2::Builder::new(Executor);
+    let mut builder = http2::Builder::new(HyperExecutor);
     // Responses to cancelled calls may still be in flight. By default h2 remembers 50 reset streams, treats a response
     // on any other as a protocol error, and closes the connection after a thousand such errors. A member that forwards
     // calls cancels many of them.
     builder
         .max_concurrent_reset_streams(MAX_CONCURRENT_STREAMS as usize)
         .max_local_error_reset_streams(None);
-    builder.timer(Timer);
+    builder.timer(HyperTimer);
     if let Some(Keepalive { interval, timeout }) = keepalive {
         builder
             .keep_alive_interval(interval)

@@ -3,7 +3,7 @@
 //! complete silence does.
 
 use super::Keepalive;
-use crate::platform::Sleep;
+use crate::platform::SingleTimerSleep;
 use std::io::{Error, ErrorKind, IoSlice, Result};
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
@@ -17,7 +17,7 @@ use tokio::time::Instant;
 const PING_TIMEOUT_FACTOR: u32 = 100;
 
 /// A stream whose reads fail once no byte has arrived for a given time.
-pub(super) struct IdleTimeout<S> {
+pub(super) struct IdleTimeoutStream<S> {
     stream: S,
     deadline: Option<IdleDeadline>,
 }
@@ -26,34 +26,34 @@ struct IdleDeadline {
     limit: Duration,
     last_read: Instant,
     /// Timer for the idle timeout. It is reset only when it fires, which is cheaper than resetting it at every read.
-    timer: Sleep,
+    timer: SingleTimerSleep,
 }
 
-impl<S> IdleTimeout<S> {
+impl<S> IdleTimeoutStream<S> {
     /// Wraps `stream`. If `counts_progress` is set, reads fail once no byte has arrived for the interval plus the
     /// timeout of `keepalive`. Also returns the ping settings that HTTP/2 should use on this stream.
     pub(super) fn new(
         stream: S,
         keepalive: Option<Keepalive>,
         counts_progress: bool,
-    ) -> (IdleTimeout<S>, Option<Keepalive>) {
+    ) -> (IdleTimeoutStream<S>, Option<Keepalive>) {
         let Some(Keepalive { interval, timeout }) = keepalive.filter(|_| counts_progress) else {
             let deadline = None;
-            return (IdleTimeout { stream, deadline }, keepalive);
+            return (IdleTimeoutStream { stream, deadline }, keepalive);
         };
         let limit = interval + timeout;
         let deadline = Some(IdleDeadline {
             limit,
             last_read: Instant::now(),
-            timer: Sleep::new(limit),
+            timer: SingleTimerSleep::new(limit),
         });
         let timeout = timeout * PING_TIMEOUT_FACTOR;
         let pings = Keepalive { interval, timeout };
-        (IdleTimeout { stream, deadline }, Some(pings))
+        (IdleTimeoutStream { stream, deadline }, Some(pings))
     }
 }
 
-impl<S: AsyncRead + Unpin> AsyncRead for IdleTimeout<S> {
+impl<S: AsyncRead + Unpin> AsyncRead for IdleTimeoutStream<S> {
     fn poll_read(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
@@ -79,7 +79,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for IdleTimeout<S> {
     }
 }
 
-impl<S: AsyncWrite + Unpin> AsyncWrite for IdleTimeout<S> {
+impl<S: AsyncWrite + Unpin> AsyncWrite for IdleTimeoutStream<S> {
     fn poll_write(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,

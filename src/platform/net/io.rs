@@ -10,23 +10,23 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 /// The simulated TCP stream sends a message on every flush, even an empty one, and h2 flushes whenever it is woken, so
 /// two peers would wake each other forever. A real TCP stream ignores flushes, so the wrapper has no effect on it.
 #[derive(Debug)]
-pub struct Io<S> {
+pub struct FlushFilterStream<S> {
     stream: S,
     /// Whether anything was written since the last flush.
     unflushed: bool,
 }
 
-impl<S> Io<S> {
+impl<S> FlushFilterStream<S> {
     /// Wraps a stream that has no unflushed writes.
     pub fn new(stream: S) -> Self {
-        Io {
+        FlushFilterStream {
             stream,
             unflushed: false,
         }
     }
 }
 
-impl<S: AsyncRead + Unpin> AsyncRead for Io<S> {
+impl<S: AsyncRead + Unpin> AsyncRead for FlushFilterStream<S> {
     fn poll_read(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
@@ -36,7 +36,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for Io<S> {
     }
 }
 
-impl<S: AsyncWrite + Unpin> AsyncWrite for Io<S> {
+impl<S: AsyncWrite + Unpin> AsyncWrite for FlushFilterStream<S> {
     fn poll_write(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,

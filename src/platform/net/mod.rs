@@ -19,11 +19,11 @@ mod unsent_status;
 pub use channel::Channel;
 pub use deadline::{deadline, grpc_timeout, with_deadline};
 pub use dial::ChannelOptions;
-pub use io::Io;
+pub use io::FlushFilterStream;
 pub use keepalive::Keepalive;
 pub use listener::{Listener, bind};
 pub use response_body::ResponseBody;
-pub use runtime::{Executor, Timer};
+pub use runtime::{HyperExecutor, HyperTimer};
 pub use serve::{MAX_CONCURRENT_STREAMS, SHUTDOWN_GRACE, ServeOptions, serve, serve_for_now};
 #[cfg(simulated)]
 pub use tls::TlsPemData;

@@ -2,14 +2,14 @@
 //!
 //! The first bytes of a connection select the protocol: HTTP/2, or HTTP/1.1 if [`ServeOptions::http1`] is set.
 
-use super::first_bytes::{HttpVersion, InspectedStream};
-use super::idle_timeout::IdleTimeout;
+use super::first_bytes::{HttpVersion, ProtocolDetectedStream};
+use super::idle_timeout::IdleTimeoutStream;
 use super::runtime::CoalescingExecutor;
 use super::tls::common_name;
-use super::{Io, Keepalive, Listener, ServerTls, Timer};
+use super::{FlushFilterStream, HyperTimer, Keepalive, Listener, ServerTls};
 use crate::platform::cost::{Socket, socket};
-use crate::platform::traffic::{CountingStream, Traffic};
-use crate::platform::{ValueSetter, WatchedValue, watched};
+use crate::platform::traffic::{CountingStream, TrafficCounters};
+use crate::platform::{WatchedValue, WatchedValueSetter, watched};
 use hyper::server::conn::{http1, http2};
 use hyper_util::rt::TokioIo;
 use hyper_util::service::TowerToHyperService;
@@ -68,7 +68,7 @@ pub struct ServeOptions {
     /// Router for HTTP/1.1 requests. With `None`, HTTP/1.1 connections are closed.
     pub http1: Option<axum::Router>,
     /// Counters for the bytes of all connections.
-    pub traffic: Arc<Traffic>,
+    pub traffic: Arc<TrafficCounters>,
 }
 
 impl Default for ServeOptions {
@@ -118,7 +118,7 @@ pub async fn serve_for_now(
 
 /// The open connections of a listener that has stopped accepting.
 struct OpenConnections {
-    drain: ValueSetter<bool>,
+    drain: WatchedValueSetter<bool>,
     open: mpsc::Sender<()>,
     all_closed: mpsc::Receiver<()>,
 }
@@ -206,9 +206,9 @@ async fn serve_stream(
     drain: WatchedValue<bool>,
 ) -> Result<(), ConnectionError> {
     let (stream, pings) =
-        IdleTimeout::new(socket(stream), options.keepalive, options.counts_progress);
+        IdleTimeoutStream::new(socket(stream), options.keepalive, options.counts_progress);
     options.keepalive = pings;
-    let stream = Io::new(CountingStream::new(stream, Arc::clone(&options.traffic)));
+    let stream = FlushFilterStream::new(CountingStream::new(stream, Arc::clone(&options.traffic)));
     let Some(tls) = options.tls.clone() else {
         return serve_connection(stream, app, options, drain).await;
     };
@@ -217,7 +217,7 @@ async fn serve_stream(
 }
 
 async fn serve_tls(
-    stream: Io<CountingStream<IdleTimeout<Socket>>>,
+    stream: FlushFilterStream<CountingStream<IdleTimeoutStream<Socket>>>,
     tls: ServerTls,
     app: axum::Router,
     mut options: ServeOptions,
@@ -265,7 +265,7 @@ async fn serve_connection(
 ) -> Result<(), ConnectionError> {
     let detected = tokio::select! {
         biased;
-        detected = InspectedStream::detect_protocol(stream, options.handshake_timeout) => detected,
+        detected = ProtocolDetectedStream::detect_protocol(stream, options.handshake_timeout) => detected,
         // A client that has not sent a request yet has nothing to drain.
         _ = drain.wait_for(|drain| *drain) => return Ok(()),
     };
@@ -287,7 +287,7 @@ async fn serve_connection(
             let service = TowerToHyperService::new(app);
             let mut builder = http1::Builder::new();
             builder
-                .timer(Timer)
+                .timer(HyperTimer)
                 .header_read_timeout(HEADER_READ_TIMEOUT)
                 .max_buf_size(HEADERS_BYTES_MAX);
             let connection = pin!(builder.serve_connection(io, service).with_upgrades());
@@ -303,7 +303,7 @@ fn http2_builder(
 ) -> http2::Builder<CoalescingExecutor> {
     let mut builder = http2::Builder::new(executor);
     builder
-        .timer(Timer)
+        .timer(HyperTimer)
         .max_concurrent_streams(options.calls_max)
         .max_pending_accept_reset_streams(options.calls_max as usize)
         .initial_stream_window_size(options.window_bytes)

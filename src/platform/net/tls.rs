@@ -310,15 +310,15 @@ impl ServerCertVerifier for AcceptAnyServerCert {
 type ConfigLoader<C> = Box<dyn Fn() -> Result<C, TlsError> + Send + Sync>;
 
 /// A TLS configuration that is reloaded for every connection, with the last valid one as a fallback.
-struct ReloadingConfig<C> {
+struct ReloadingTlsConfig<C> {
     loader: ConfigLoader<C>,
     last_valid: Mutex<Arc<C>>,
 }
 
-impl<C> ReloadingConfig<C> {
+impl<C> ReloadingTlsConfig<C> {
     fn load(loader: ConfigLoader<C>) -> Result<Self, TlsError> {
         let last = Mutex::new(Arc::new(loader()?));
-        Ok(ReloadingConfig {
+        Ok(ReloadingTlsConfig {
             loader,
             last_valid: last,
         })
@@ -342,7 +342,7 @@ impl<C> ReloadingConfig<C> {
 
 /// Server-side TLS configuration, reloaded for every connection. Clones share it.
 #[derive(Clone)]
-pub struct ServerTls(Arc<ReloadingConfig<ServerConfig>>);
+pub struct ServerTls(Arc<ReloadingTlsConfig<ServerConfig>>);
 
 impl ServerTls {
     /// Loads the configuration from `files`.
@@ -360,7 +360,7 @@ impl ServerTls {
     /// Returns a [`TlsError`] that names the unusable file.
     pub fn load_checked(files: TlsFiles, revoked: Option<PathBuf>) -> Result<ServerTls, TlsError> {
         let loader = Box::new(move || files.read_with_crls(revoked.as_deref())?.server());
-        ReloadingConfig::load(loader).map(|loaded| ServerTls(Arc::new(loaded)))
+        ReloadingTlsConfig::load(loader).map(|loaded| ServerTls(Arc::new(loaded)))
     }
 
     /// Builds the configuration of a simulated listener from in-memory PEM data.
@@ -370,7 +370,7 @@ impl ServerTls {
     #[cfg(simulated)]
     pub fn simulated(texts: TlsPemData) -> Result<ServerTls, TlsError> {
         let loader = Box::new(move || texts.read()?.server());
-        ReloadingConfig::load(loader).map(|loaded| ServerTls(Arc::new(loaded)))
+        ReloadingTlsConfig::load(loader).map(|loaded| ServerTls(Arc::new(loaded)))
     }
 
     pub(super) async fn accept<S>(&self, stream: S) -> io::Result<server::TlsStream<S>>
@@ -383,7 +383,7 @@ impl ServerTls {
 
 /// Client-side TLS configuration, reloaded for every connection. Clones share it.
 #[derive(Clone)]
-pub struct ClientTls(Arc<ReloadingConfig<ClientConfig>>);
+pub struct ClientTls(Arc<ReloadingTlsConfig<ClientConfig>>);
 
 impl ClientTls {
     /// Loads the configuration from `files`.
@@ -401,7 +401,7 @@ impl ClientTls {
     /// Returns a [`TlsError`] that names the unusable file.
     pub fn load_checked(files: TlsFiles, revoked: Option<PathBuf>) -> Result<ClientTls, TlsError> {
         let loader = Box::new(move || files.read_with_crls(revoked.as_deref())?.client(true));
-        ReloadingConfig::load(loader).map(|loaded| ClientTls(Arc::new(loaded)))
+        ReloadingTlsConfig::load(loader).map(|loaded| ClientTls(Arc::new(loaded)))
     }
 
     /// Loads a configuration without a client certificate. Servers are verified against the CA file `authority`.
@@ -418,7 +418,7 @@ impl ClientTls {
             config.alpn_protocols = vec![HTTP_2.to_vec()];
             Ok(config)
         });
-        ReloadingConfig::load(loader).map(|loaded| ClientTls(Arc::new(loaded)))
+        ReloadingTlsConfig::load(loader).map(|loaded| ClientTls(Arc::new(loaded)))
     }
 
     /// Loads a configuration that does not verify server certificates. The connection is encrypted, but the server is
@@ -428,7 +428,7 @@ impl ClientTls {
     /// Returns a [`TlsError`] that names the unusable file.
     pub fn insecure_skip_verify(files: TlsFiles) -> Result<ClientTls, TlsError> {
         let loader = Box::new(move || files.read()?.client(false));
-        ReloadingConfig::load(loader).map(|loaded| ClientTls(Arc::new(loaded)))
+        ReloadingTlsConfig::load(loader).map(|loaded| ClientTls(Arc::new(loaded)))
     }
 
     /// Builds the configuration of a simulated client, or of a simulated member dialling its peers, from in-memory PEM
@@ -439,7 +439,7 @@ impl ClientTls {
     #[cfg(simulated)]
     pub fn simulated(texts: TlsPemData) -> Result<ClientTls, TlsError> {
         let loader = Box::new(move || texts.read()?.client(true));
-        ReloadingConfig::load(loader).map(|loaded| ClientTls(Arc::new(loaded)))
+        ReloadingTlsConfig::load(loader).map(|loaded| ClientTls(Arc::new(loaded)))
     }
 
     /// Performs the client handshake. `address` is `host:port`, and the server's certificate must be valid for the

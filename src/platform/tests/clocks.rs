@@ -11,7 +11,7 @@ fn assert_close(actual: Duration, expected_ms: u64) {
 }
 
 #[test]
-fn drift_changes_clock_rate_but_never_reverses_it() {
+fn clock_drift_changes_the_rate_but_never_runs_the_clock_backwards() {
     simulate(1, 0.0, || async {
         let handle = SimClock::new();
         let clock = Clock::simulated(handle.clone());
@@ -32,7 +32,7 @@ fn drift_changes_clock_rate_but_never_reverses_it() {
 }
 
 #[test]
-fn offset_shifts_only_the_wall_clock_of_one_member() {
+fn clock_offset_shifts_only_the_wall_clock_of_one_member() {
     simulate(1, 0.0, || async {
         let (handle, exact) = (SimClock::new(), Clock::system());
         let clock = Clock::simulated(handle.clone());
@@ -57,7 +57,7 @@ fn offset_shifts_only_the_wall_clock_of_one_member() {
 }
 
 #[test]
-fn monotonic_clock_restarts_at_zero_and_keeps_its_drift() {
+fn monotonic_clock_starts_at_zero_after_restart_and_keeps_its_drift() {
     simulate(1, 0.0, || async {
         let handle = SimClock::new();
         let first = Clock::simulated(handle.clone());

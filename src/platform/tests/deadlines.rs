@@ -1,7 +1,7 @@
 //! Tests of client and server deadlines, and of whether a timed-out call may have been executed.
 
-use super::fixture::{SilentFault, TestServer, client, simulate, sleep_ms};
-use super::probe::{Probe, item};
+use super::fixture::{TestServer, UnresponsiveServerFault, client, simulate, sleep_ms};
+use super::probe::{CountingTestService, item};
 use crate::platform::{grpc_timeout, is_unsent, with_deadline};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -57,10 +57,10 @@ fn client_deadline_fails_the_call_and_cancels_the_handler() {
 }
 
 #[test]
-fn server_enforces_deadline_without_a_client() {
+fn server_enforces_grpc_timeout_even_if_the_client_does_not() {
     use tower::Service;
     simulate(1, 0.0, || async {
-        let probe = Probe::default();
+        let probe = CountingTestService::default();
         // Call the router directly, so that no client enforces the deadline. The body is the 5-byte gRPC prefix and
         // field 2 (`delay_ms`) = 60 000.
         let body: &'static [u8] = &[0, 0, 0, 0, 4, 0x10, 0xe0, 0xd4, 0x03];
@@ -103,12 +103,12 @@ fn deadline_covers_entire_streaming_call() {
 }
 
 #[test]
-fn timeout_is_indeterminate_in_partition_but_unsent_before_connect() {
+fn timed_out_call_is_reported_as_unsent_only_if_it_never_connected() {
     simulate(1, 0.0, || async {
         let server = TestServer::new(None).await;
         let mut client = client(None);
         client.echo(item(0, 0)).await.unwrap();
-        server.break_link(SilentFault::ResponsesLost);
+        server.break_link(UnresponsiveServerFault::ResponsesLost);
         let limit = Duration::from_millis(700);
         let status = with_deadline(limit, item(0, 0), |request| client.echo(request))
             .await

@@ -1,7 +1,7 @@
 //! Tests of simulated disk faults other than power cuts.
 
 use super::fixture::simulate;
-use crate::platform::{Backend, Disk, DiskOperation, SimDisk};
+use crate::platform::{Disk, DiskFile, DiskOperation, SimDisk};
 use redb::StorageBackend;
 use std::io::ErrorKind;
 use std::time::Duration;
@@ -10,7 +10,7 @@ use tokio::time::Instant;
 const BLOCK: usize = 4_096;
 
 /// Opens a disk and durably writes one block filled with the byte 7.
-async fn one_block(sim: &SimDisk) -> (Disk, Backend) {
+async fn one_block(sim: &SimDisk) -> (Disk, DiskFile) {
     let disk = Disk::simulated(sim.clone());
     let backend = disk.backend().unwrap();
     backend.write(0, &[7; BLOCK]).unwrap();
@@ -19,14 +19,14 @@ async fn one_block(sim: &SimDisk) -> (Disk, Backend) {
     (disk, backend)
 }
 
-fn content(backend: &Backend) -> Vec<u8> {
+fn content(backend: &DiskFile) -> Vec<u8> {
     let mut out = vec![0; usize::try_from(backend.len().unwrap()).unwrap()];
     backend.read(0, &mut out).unwrap();
     out
 }
 
 #[test]
-fn injected_write_errors_occur_n_times_and_change_nothing() {
+fn injected_write_errors_fail_exactly_n_writes_and_leave_data_unchanged() {
     simulate(1, 0.0, || async {
         let sim = SimDisk::new(1);
         let (disk, backend) = one_block(&sim).await;
@@ -50,7 +50,7 @@ fn injected_write_errors_occur_n_times_and_change_nothing() {
 }
 
 #[test]
-fn failed_sync_persists_some_sectors_and_later_sync_adds_none() {
+fn failed_sync_persists_only_some_sectors_and_the_rest_is_never_retried() {
     let mut kept = std::collections::BTreeSet::new();
     for seed in 0..60 {
         kept.insert(simulate(seed, 0.0, move || async move {
@@ -98,7 +98,7 @@ fn full_disk_rejects_only_writes_to_new_blocks() {
 }
 
 #[test]
-fn barrier_on_stalled_disk_waits_for_resume_or_power_cut() {
+fn sync_on_stalled_disk_waits_until_disk_resumes_or_power_is_cut() {
     simulate(1, 0.0, || async {
         for cut in [false, true] {
             let sim = SimDisk::new(1);
@@ -143,7 +143,7 @@ fn bit_rot_corrupts_only_written_blocks_and_survives_crash() {
 }
 
 #[test]
-fn scheduled_power_cut_wakes_waiters() {
+fn scheduled_power_cut_wakes_tasks_that_wait_for_it() {
     simulate(1, 0.0, || async {
         let sim = SimDisk::new(1);
         let (_disk, backend) = one_block(&sim).await;

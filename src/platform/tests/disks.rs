@@ -1,14 +1,14 @@
 //! Tests of the simulated disk's durability guarantees, without a database on top.
 
 use super::fixture::simulate;
-use crate::platform::{Backend, Disk, SimDisk};
+use crate::platform::{Disk, DiskFile, SimDisk};
 use redb::StorageBackend;
 use std::time::Duration;
 use tokio::time::Instant;
 
 const BLOCK: usize = 2_048;
 
-fn byte(backend: &Backend, block: u64) -> u8 {
+fn byte(backend: &DiskFile, block: u64) -> u8 {
     let mut out = [0];
     backend.read(offset(block), &mut out).unwrap();
     out[0]
@@ -21,7 +21,7 @@ fn offset(block: u64) -> u64 {
 }
 
 /// Opens a disk with a header and four zeroed blocks, all durable.
-async fn four_blocks(sim: &SimDisk) -> (Disk, Backend) {
+async fn four_blocks(sim: &SimDisk) -> (Disk, DiskFile) {
     let disk = Disk::simulated(sim.clone());
     let backend = disk.backend().unwrap();
     backend.set_len(offset(4)).unwrap();
@@ -31,12 +31,12 @@ async fn four_blocks(sim: &SimDisk) -> (Disk, Backend) {
     (disk, backend)
 }
 
-fn put(backend: &Backend, block: u64, value: u8) {
+fn put(backend: &DiskFile, block: u64, value: u8) {
     backend.write(offset(block), &[value; BLOCK]).unwrap();
 }
 
 #[test]
-fn only_an_interrupted_database_creation_is_discarded() {
+fn database_file_is_emptied_only_if_its_creation_was_interrupted() {
     for (content, expected) in [
         (vec![], 0),
         (vec![0; 5], 0),
@@ -56,7 +56,7 @@ fn only_an_interrupted_database_creation_is_discarded() {
 }
 
 #[test]
-fn crash_keeps_all_writes_before_a_barrier_and_a_prefix_of_later_syncs() {
+fn crash_keeps_all_completed_syncs_and_a_prefix_of_pending_ones() {
     let mut outcomes = std::collections::BTreeSet::new();
     for seed in 0..200 {
         outcomes.insert(simulate(seed, 0.0, move || async move {
@@ -100,7 +100,7 @@ fn crash_keeps_all_writes_before_a_barrier_and_a_prefix_of_later_syncs() {
 }
 
 #[test]
-fn barrier_waits_only_for_synced_writes_and_fails_on_power_cut() {
+fn waiting_for_durability_covers_only_pending_syncs_and_fails_on_power_cut() {
     simulate(1, 0.0, || async {
         let sim = SimDisk::new(1);
         let (disk, backend) = four_blocks(&sim).await;
@@ -147,7 +147,7 @@ fn barrier_waits_only_for_synced_writes_and_fails_on_power_cut() {
 }
 
 #[test]
-fn power_is_cut_after_n_operations_and_counters_match() {
+fn power_is_cut_after_n_disk_operations_and_only_those_are_counted() {
     simulate(1, 0.0, || async {
         let sim = SimDisk::new(1);
         let (disk, backend) = four_blocks(&sim).await;
@@ -171,7 +171,7 @@ fn power_is_cut_after_n_operations_and_counters_match() {
 }
 
 #[test]
-fn reading_past_the_end_is_an_error() {
+fn reading_past_the_end_of_a_file_is_an_error() {
     let backend = Disk::simulated(SimDisk::new(1)).backend().unwrap();
     backend.set_len(10).unwrap();
     let mut out = [0; 4];

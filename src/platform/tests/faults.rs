@@ -1,7 +1,7 @@
 //! Tests of calls while the server is killed, restarted, partitioned or paused.
 
 use super::fixture::{
-    DETECTION_TIME, PINGS, SilentFault, TestServer, channel, client, simulate, sleep_ms,
+    DETECTION_TIME, PINGS, TestServer, UnresponsiveServerFault, channel, client, simulate, sleep_ms,
 };
 use super::probe::{ProbeClient, item};
 use crate::platform::{UNSENT, is_unsent};
@@ -51,8 +51,8 @@ fn server_kill_fails_open_calls_and_channel_recovers_after_restart() {
 }
 
 #[test]
-fn keepalive_detects_silent_fault_and_channel_recovers_after_heal() {
-    for fault in SilentFault::ALL {
+fn keepalive_detects_unresponsive_server_and_channel_recovers_afterwards() {
+    for fault in UnresponsiveServerFault::ALL {
         for seed in 0..5 {
             simulate(seed, 0.0, move || async move {
                 let server = TestServer::new(None).await;
@@ -91,8 +91,8 @@ fn keepalive_detects_silent_fault_and_channel_recovers_after_heal() {
 }
 
 #[test]
-fn without_keepalive_a_silent_fault_hangs_the_call_until_reset() {
-    for fault in SilentFault::ALL {
+fn without_keepalive_call_to_unresponsive_server_hangs_until_channel_reset() {
+    for fault in UnresponsiveServerFault::ALL {
         simulate(1, 0.0, move || async move {
             let server = TestServer::new(None).await;
             let channel = channel(None);
@@ -123,9 +123,9 @@ fn without_keepalive_a_silent_fault_hangs_the_call_until_reset() {
 #[test]
 fn server_keepalive_cancels_handlers_of_unreachable_client() {
     for fault in [
-        SilentFault::Partition,
-        SilentFault::RequestsLost,
-        SilentFault::ResponsesLost,
+        UnresponsiveServerFault::Partition,
+        UnresponsiveServerFault::RequestsLost,
+        UnresponsiveServerFault::ResponsesLost,
     ] {
         simulate(1, 0.0, move || async move {
             let server = TestServer::new(Some(PINGS)).await;
@@ -159,7 +159,7 @@ fn cancelled_call_drops_its_handler_and_keeps_the_connection() {
 }
 
 #[test]
-fn stream_outlives_its_channel() {
+fn response_stream_keeps_working_after_its_channel_is_dropped() {
     simulate(1, 0.0, || async {
         let _server = TestServer::new(None).await;
         let mut tail = client(None).tail(item(10, 100)).await.unwrap().into_inner();
@@ -172,7 +172,7 @@ fn stream_outlives_its_channel() {
 }
 
 #[test]
-fn concurrent_calls_share_one_failed_dial() {
+fn concurrent_calls_share_one_failed_connection_attempt() {
     simulate(1, 0.0, || async {
         let server = TestServer::new(None).await;
         server.kill();

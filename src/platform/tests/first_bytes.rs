@@ -24,7 +24,7 @@ async fn closed_after(chunks: &[&[u8]]) -> Duration {
 }
 
 #[test]
-fn incomplete_preface_times_out_after_5s_and_http1_is_closed_at_once() {
+fn incomplete_http2_preface_times_out_and_http1_connection_is_closed() {
     simulate(1, 0.0, || async {
         let _server = TestServer::new(None).await;
         let preface: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
@@ -47,7 +47,7 @@ fn incomplete_preface_times_out_after_5s_and_http1_is_closed_at_once() {
 }
 
 #[test]
-fn handshake_timeout_does_not_apply_after_the_preface() {
+fn handshake_timeout_does_not_apply_after_the_http2_preface() {
     simulate(1, 0.0, || async {
         let server = TestServer::new(None).await;
         let mut client = client(None);
@@ -66,7 +66,7 @@ fn request(stream: u8, headers: &[u8]) -> Vec<u8> {
 }
 
 #[test]
-fn request_with_url_as_authority_is_accepted() {
+fn request_with_full_url_in_http2_authority_header_is_accepted() {
     simulate(1, 0.0, || async {
         let _server = TestServer::new(None).await;
         let mut stream = TcpStream::connect(ADDRESS).await.unwrap();

@@ -1,6 +1,6 @@
 //! Test fixture: a simulated network with one server and one client.
 
-use super::probe::{Probe, ProbeClient};
+use super::probe::{CountingTestService, ProbeClient};
 use crate::platform::{Channel, ChannelOptions, Keepalive, ServeOptions, bind, serve};
 use madsim::net::NetSim;
 use madsim::runtime::{Handle, NodeHandle};
@@ -37,7 +37,7 @@ where
 /// A simulated server that a test can kill, restart and partition. It runs the test gRPC service and exposes that
 /// service's handler counts.
 pub(super) struct TestServer {
-    pub(super) probe: Probe,
+    pub(super) probe: CountingTestService,
     pub(super) node: NodeHandle,
     stop: watch::Sender<bool>,
     /// Number of times that the server's accept loop has returned.
@@ -46,7 +46,7 @@ pub(super) struct TestServer {
 
 impl TestServer {
     pub(super) async fn new(server_pings: Option<Keepalive>) -> TestServer {
-        let probe = Probe::default();
+        let probe = CountingTestService::default();
         let (stop, stop_signal) = watch::channel(false);
         let (stops, stopped) = watch::channel(0);
         let options = ServeOptions {
@@ -97,47 +97,47 @@ impl TestServer {
         took
     }
 
-    pub(super) fn break_link(&self, fault: SilentFault) {
+    pub(super) fn break_link(&self, fault: UnresponsiveServerFault) {
         let (net, id) = (NetSim::current(), self.node.id());
         match fault {
-            SilentFault::Partition => net.clog_node(id),
-            SilentFault::RequestsLost => net.clog_node_in(id),
-            SilentFault::ResponsesLost => net.clog_node_out(id),
-            SilentFault::Pause => Handle::current().pause(id),
+            UnresponsiveServerFault::Partition => net.clog_node(id),
+            UnresponsiveServerFault::RequestsLost => net.clog_node_in(id),
+            UnresponsiveServerFault::ResponsesLost => net.clog_node_out(id),
+            UnresponsiveServerFault::Pause => Handle::current().pause(id),
         }
     }
 
-    pub(super) fn heal(&self, fault: SilentFault) {
+    pub(super) fn heal(&self, fault: UnresponsiveServerFault) {
         let (net, id) = (NetSim::current(), self.node.id());
         match fault {
-            SilentFault::Partition => net.unclog_node(id),
-            SilentFault::RequestsLost => net.unclog_node_in(id),
-            SilentFault::ResponsesLost => net.unclog_node_out(id),
-            SilentFault::Pause => Handle::current().resume(id),
+            UnresponsiveServerFault::Partition => net.unclog_node(id),
+            UnresponsiveServerFault::RequestsLost => net.unclog_node_in(id),
+            UnresponsiveServerFault::ResponsesLost => net.unclog_node_out(id),
+            UnresponsiveServerFault::Pause => Handle::current().resume(id),
         }
     }
 }
 
 /// A fault that makes the server unreachable without closing any connection.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum SilentFault {
+pub(super) enum UnresponsiveServerFault {
     Partition,
     RequestsLost,
     ResponsesLost,
     Pause,
 }
 
-impl SilentFault {
-    pub(super) const ALL: [SilentFault; 4] = [
-        SilentFault::Partition,
-        SilentFault::RequestsLost,
-        SilentFault::ResponsesLost,
-        SilentFault::Pause,
+impl UnresponsiveServerFault {
+    pub(super) const ALL: [UnresponsiveServerFault; 4] = [
+        UnresponsiveServerFault::Partition,
+        UnresponsiveServerFault::RequestsLost,
+        UnresponsiveServerFault::ResponsesLost,
+        UnresponsiveServerFault::Pause,
     ];
 }
 
 async fn run_server(
-    probe: Probe,
+    probe: CountingTestService,
     options: ServeOptions,
     mut stop: watch::Receiver<bool>,
     stops: watch::Sender<u64>,

@@ -1,6 +1,6 @@
 //! Tests for the real build: calls over a loopback socket, and errors from real ports and files.
 
-use super::probe::{Probe, ProbeClient, item};
+use super::probe::{CountingTestService, ProbeClient, item};
 use crate::platform::{
     Channel, ChannelOptions, Clock, Disk, Keepalive, ServeOptions, bind, blocking, is_unsent,
     random_bytes, random_u64, serve, with_deadline,
@@ -29,7 +29,7 @@ async fn all_call_types_work_over_loopback_and_server_stops_on_signal() {
         keepalive,
         ..ServeOptions::default()
     };
-    let probe = Probe::default();
+    let probe = CountingTestService::default();
     let server = tokio::spawn(serve(listener, probe.router(), options, stop_signal));
     let options = ChannelOptions {
         keepalive,
@@ -108,7 +108,7 @@ async fn database_file_is_locked_while_open_and_keeps_commits() {
 }
 
 #[test]
-fn file_from_interrupted_creation_is_recreated() {
+fn database_file_is_recreated_if_its_creation_was_interrupted() {
     let directory = tempfile::tempdir().unwrap();
     let disk = Disk::file(directory.path().join("store.redb"));
     for content in [&b""[..], &[0; 5_000], b"half a database"] {
@@ -119,7 +119,7 @@ fn file_from_interrupted_creation_is_recreated() {
 }
 
 #[test]
-fn blank_file_of_initialised_database_is_rejected() {
+fn zeroed_file_of_an_initialised_database_is_rejected() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("store.redb");
     let disk = Disk::file(path.clone());
@@ -150,7 +150,7 @@ fn database_file_and_directory_are_private_to_the_owner() {
 }
 
 #[test]
-fn open_error_names_the_path() {
+fn error_opening_the_database_names_its_path() {
     let file = tempfile::NamedTempFile::new().unwrap();
     let path = file.path().join("store.redb");
     let error = Disk::file(path.clone()).backend().unwrap_err();
@@ -158,7 +158,7 @@ fn open_error_names_the_path() {
 }
 
 #[test]
-fn blocking_works_with_any_runtime_flavour_or_none() {
+fn blocking_work_runs_on_any_tokio_runtime_flavour_or_without_one() {
     assert_eq!(blocking(|| 1), 1);
     let single = tokio::runtime::Builder::new_current_thread().build();
     assert_eq!(single.unwrap().block_on(async { blocking(|| 2) }), 2);

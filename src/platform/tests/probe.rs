@@ -12,16 +12,16 @@ pub(super) use pb::probe_client::ProbeClient;
 
 /// Test service that counts its started, finished and cancelled handlers. Clones share the counters.
 #[derive(Clone, Default)]
-pub(super) struct Probe(Arc<HandlerCounts>);
+pub(super) struct CountingTestService(Arc<RpcHandlerCounts>);
 
 #[derive(Default)]
-struct HandlerCounts {
+struct RpcHandlerCounts {
     started: AtomicU64,
     finished: AtomicU64,
     abandoned: AtomicU64,
 }
 
-impl Probe {
+impl CountingTestService {
     /// Returns the number of handlers that have started.
     pub(super) fn started(&self) -> u64 {
         self.0.started.load(Relaxed)
@@ -44,9 +44,9 @@ impl Probe {
             .layer(axum::middleware::from_fn(crate::platform::deadline))
     }
 
-    fn begin(&self) -> HandlerGuard {
+    fn begin(&self) -> RpcHandlerGuard {
         self.0.started.fetch_add(1, Relaxed);
-        HandlerGuard {
+        RpcHandlerGuard {
             counts: self.0.clone(),
             finished: false,
         }
@@ -55,18 +55,18 @@ impl Probe {
 
 /// Guard held by a running RPC handler. When dropped, it counts the handler as finished, or as abandoned if the handler
 /// was cancelled.
-struct HandlerGuard {
-    counts: Arc<HandlerCounts>,
+struct RpcHandlerGuard {
+    counts: Arc<RpcHandlerCounts>,
     finished: bool,
 }
 
-impl HandlerGuard {
+impl RpcHandlerGuard {
     fn finish(mut self) {
         self.finished = true;
     }
 }
 
-impl Drop for HandlerGuard {
+impl Drop for RpcHandlerGuard {
     fn drop(&mut self) {
         let count = if self.finished {
             &self.counts.finished
@@ -78,7 +78,7 @@ impl Drop for HandlerGuard {
 }
 
 #[tonic::async_trait]
-impl pb::probe_server::Probe for Probe {
+impl pb::probe_server::Probe for CountingTestService {
     async fn echo(&self, request: Request<Item>) -> Result<Response<Item>, Status> {
         let running = self.begin();
         let item = request.into_inner();

@@ -14,10 +14,10 @@ const COMMITS_MAX: u64 = 40;
 
 /// The point at which the test treats a row as acknowledged.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum AckPolicy {
-    AfterTheBarrier,
+enum RowAckPolicy {
+    AfterDurable,
     /// Acknowledges rows before their sync is durable. This is a deliberate bug that the test must detect.
-    BeforeTheBarrier,
+    BeforeDurable,
 }
 
 /// The rows that the database must, or may, contain after a crash.
@@ -100,7 +100,7 @@ async fn write_rows(
     disk: &Disk,
     rng: &mut SeededRng,
     expected: &mut ExpectedRows,
-    acknowledge: AckPolicy,
+    acknowledge: RowAckPolicy,
 ) {
     for _ in 0..COMMITS_MAX {
         // One barrier may cover several commits.
@@ -114,7 +114,7 @@ async fn write_rows(
                 return;
             }
         }
-        if acknowledge == AckPolicy::BeforeTheBarrier {
+        if acknowledge == RowAckPolicy::BeforeDurable {
             expected.acknowledge_all();
         }
         if disk.barrier().await.is_err() {
@@ -124,7 +124,7 @@ async fn write_rows(
     }
 }
 
-async fn torture(seed: u64, acknowledge: AckPolicy) -> CrashTestOutcome {
+async fn torture(seed: u64, acknowledge: RowAckPolicy) -> CrashTestOutcome {
     let mut rng = SeededRng::new(!seed);
     let sim = SimDisk::new(seed);
     let disk = Disk::simulated(sim.clone());
@@ -161,15 +161,15 @@ async fn torture(seed: u64, acknowledge: AckPolicy) -> CrashTestOutcome {
     outcome
 }
 
-fn torture_all(seeds: u64, acknowledge: AckPolicy) -> Vec<CrashTestOutcome> {
+fn torture_all(seeds: u64, acknowledge: RowAckPolicy) -> Vec<CrashTestOutcome> {
     (0..seeds)
         .map(|seed| simulate(seed, 0.0, move || torture(seed, acknowledge)))
         .collect()
 }
 
 #[test]
-fn rows_acknowledged_after_the_barrier_survive_power_cuts() {
-    let outcomes = torture_all(200, AckPolicy::AfterTheBarrier);
+fn rows_acknowledged_after_their_sync_completes_survive_power_cuts() {
+    let outcomes = torture_all(200, RowAckPolicy::AfterDurable);
     for (seed, outcome) in outcomes.iter().enumerate() {
         assert_eq!(outcome.lost, 0, "seed {seed}: {outcome:?}");
     }
@@ -184,13 +184,13 @@ fn rows_acknowledged_after_the_barrier_survive_power_cuts() {
 }
 
 #[test]
-fn acknowledging_before_the_barrier_loses_rows() {
-    let outcomes = torture_all(20, AckPolicy::BeforeTheBarrier);
+fn acknowledging_rows_before_their_sync_completes_loses_some() {
+    let outcomes = torture_all(20, RowAckPolicy::BeforeDurable);
     assert!(outcomes.iter().any(|outcome| outcome.lost > 0));
 }
 
 #[test]
 fn same_seed_gives_identical_disk_contents() {
-    let outcomes = || torture_all(5, AckPolicy::AfterTheBarrier);
+    let outcomes = || torture_all(5, RowAckPolicy::AfterDurable);
     assert_eq!(outcomes(), outcomes());
 }

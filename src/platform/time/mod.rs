@@ -8,4 +8,4 @@ mod sleep;
 pub use clock::{Clock, rfc3339};
 #[cfg(simulated)]
 pub use sim_clock::SimClock;
-pub(crate) use sleep::Sleep;
+pub(crate) use sleep::SingleTimerSleep;

@@ -14,13 +14,13 @@ pub struct SimClock(Arc<Mutex<SimClockState>>);
 struct SimClockState {
     /// Reference point from which the clock's time is computed: the moment at which the drift last changed. It is first
     /// set when the clock is first read, which must happen inside the simulation.
-    anchor: Option<DriftAnchor>,
+    anchor: Option<ClockDriftOrigin>,
     offset_ms: i64,
     drift_ppm: i64,
 }
 
 #[derive(Clone, Copy, Debug)]
-struct DriftAnchor {
+struct ClockDriftOrigin {
     /// The simulation's virtual time at the moment when the drift last changed.
     exact: Instant,
     /// Time that had elapsed on this drifting clock when the drift last changed.
@@ -48,7 +48,7 @@ impl SimClock {
         if let Some(anchor) = state.anchor {
             let now = Instant::now();
             let elapsed = elapsed_at(anchor, state.drift_ppm, now);
-            state.anchor = Some(DriftAnchor {
+            state.anchor = Some(ClockDriftOrigin {
                 exact: now,
                 elapsed,
                 ..anchor
@@ -73,7 +73,7 @@ impl SimClock {
     pub(super) fn elapsed(&self) -> Duration {
         let mut state = self.state();
         let now = Instant::now();
-        let anchor = *state.anchor.get_or_insert_with(|| DriftAnchor {
+        let anchor = *state.anchor.get_or_insert_with(|| ClockDriftOrigin {
             exact: now,
             elapsed: Duration::ZERO,
             began: SystemTime::now(),
@@ -101,7 +101,7 @@ impl SimClock {
     }
 }
 
-fn elapsed_at(anchor: DriftAnchor, drift_ppm: i64, now: Instant) -> Duration {
+fn elapsed_at(anchor: ClockDriftOrigin, drift_ppm: i64, now: Instant) -> Duration {
     let exact = now.saturating_duration_since(anchor.exact);
     let nanos = i128::try_from(exact.as_nanos()).unwrap_or(i128::MAX / (2 * PPM));
     let local = nanos.saturating_mul(PPM + i128::from(drift_ppm)) / PPM;

@@ -7,17 +7,17 @@ use tokio::time::Instant;
 
 /// A wrapper for tokio's `sleep` that registers only one timer per deadline. The simulated `sleep` registers a new
 /// timer on every poll. That is costly, because connections and the event loop poll their sleeps for every message.
-pub(crate) struct Sleep {
+pub(crate) struct SingleTimerSleep {
     inner: Pin<Box<tokio::time::Sleep>>,
     /// The waker for which a simulated timer is already registered.
     waiting: Option<Waker>,
 }
 
-impl Sleep {
+impl SingleTimerSleep {
     /// Creates a sleep that completes after `duration`.
-    pub(crate) fn new(duration: Duration) -> Sleep {
+    pub(crate) fn new(duration: Duration) -> SingleTimerSleep {
         let inner = Box::pin(tokio::time::sleep(duration));
-        Sleep {
+        SingleTimerSleep {
             inner,
             waiting: None,
         }
@@ -30,7 +30,7 @@ impl Sleep {
     }
 }
 
-impl Future for Sleep {
+impl Future for SingleTimerSleep {
     type Output = ();
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {

@@ -7,7 +7,7 @@ mod text;
 mod yaml;
 
 use crate::args::input::{FlagInput, FlagSource};
-use crate::args::table::{self, Flag, FlagType};
+use crate::args::table::{self, FlagDefinition, FlagType};
 use std::path::Path;
 use yaml::{YamlEntry, YamlLocation, YamlValue};
 
@@ -117,7 +117,7 @@ impl ConfigFilePath {
 }
 
 /// Converts a YAML value to the form that the flag has on the command line.
-fn to_flag_syntax(flag: &Flag, text: &str) -> String {
+fn to_flag_syntax(flag: &FlagDefinition, text: &str) -> String {
     match (flag.value, text.to_lowercase().as_str()) {
         (FlagType::Bool, "yes" | "on") => "true".to_owned(),
         (FlagType::Bool, "no" | "off") => "false".to_owned(),

@@ -136,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn batch_limits_count_and_size_and_rejects_duplicate_keys() {
+    fn mirror_batch_limits_count_and_size_and_rejects_duplicate_keys() {
         let mut batch = ChangeBatch::new(3);
         assert!(
             batch.has_room(&[put(2 * BYTES_MAX)]),

@@ -13,7 +13,7 @@ use pb::request_op::Request;
 pub(super) struct MirrorDestination<'a> {
     remote: &'a ClusterClient,
     /// Key in the destination cluster under which the mirror stores its replication progress (position).
-    key: &'a str,
+    position_key: &'a str,
     prefix: &'a str,
     /// Mod revision of the destination key that stores the mirror's progress, or 0 if that key does not exist.
     position_revision: i64,
@@ -43,7 +43,7 @@ impl<'a> MirrorDestination<'a> {
         };
         Ok(MirrorDestination {
             remote,
-            key,
+            position_key: key,
             prefix,
             position_revision: found.map_or(0, |kv| kv.mod_revision),
             position,
@@ -63,7 +63,7 @@ impl<'a> MirrorDestination<'a> {
         position: MirrorPosition,
     ) -> Result<(), MirrorError> {
         let update_position = Request::RequestPut(pb::PutRequest {
-            key: self.key.to_owned().into(),
+            key: self.position_key.to_owned().into(),
             value: position.to_json(self.prefix).into(),
             ..Default::default()
         });
@@ -72,7 +72,10 @@ impl<'a> MirrorDestination<'a> {
         };
         let changes = changes.into_iter().map(KeyChange::into_request_op);
         let txn = pb::TxnRequest {
-            compare: vec![position_unchanged(self.key, self.position_revision)],
+            compare: vec![position_unchanged(
+                self.position_key,
+                self.position_revision,
+            )],
             success: changes.chain([update_position]).collect(),
             ..Default::default()
         };
@@ -97,14 +100,17 @@ impl<'a> MirrorDestination<'a> {
     /// Deletes the key that stores the mirror's progress, to clean up after a mirror that could not start.
     pub(super) async fn delete_position(&self) -> Result<(), MirrorError> {
         let delete = Request::RequestDeleteRange(pb::DeleteRangeRequest {
-            key: self.key.to_owned().into(),
+            key: self.position_key.to_owned().into(),
             ..Default::default()
         });
         let delete = pb::RequestOp {
             request: Some(delete),
         };
         let txn = pb::TxnRequest {
-            compare: vec![position_unchanged(self.key, self.position_revision)],
+            compare: vec![position_unchanged(
+                self.position_key,
+                self.position_revision,
+            )],
             success: vec![delete],
             ..Default::default()
         };
@@ -117,7 +123,7 @@ impl<'a> MirrorDestination<'a> {
         &self,
         source: &ClusterClient,
     ) -> Result<(), MirrorError> {
-        let found = match source.range(single_key_request(self.key)).await {
+        let found = match source.range(single_key_request(self.position_key)).await {
             Ok(found) => found.kvs.into_iter().next(),
             // The key is writable in the destination, so a cluster that denies reading it is a different one.
             Err(MirrorError::Permanent(_)) => None,

@@ -123,7 +123,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lease_is_tracked_while_a_key_is_attached() {
+    fn mirror_tracks_a_lease_only_while_a_key_is_attached_to_it() {
         let mut leases = MirroredLeases::default();
         let (a, b) = (Bytes::from("a"), Bytes::from("b"));
         leases.attach(&a, 7);

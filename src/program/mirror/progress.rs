@@ -22,7 +22,7 @@ pub(super) enum MirrorPhase {
 /// Reports a mirror's progress on standard error.
 pub(super) struct ProgressReporter {
     is_terminal: bool,
-    stage: MirrorPhase,
+    phase: MirrorPhase,
     /// Number of changes applied to the destination.
     changes: u64,
     logged: Option<Instant>,
@@ -36,7 +36,7 @@ impl ProgressReporter {
     pub(super) fn new() -> ProgressReporter {
         ProgressReporter {
             is_terminal: stderr().is_terminal(),
-            stage: MirrorPhase::Connecting,
+            phase: MirrorPhase::Connecting,
             changes: 0,
             logged: None,
             has_progressed: false,
@@ -50,9 +50,9 @@ impl ProgressReporter {
     }
 
     /// Records the mirror's current phase and prints the progress line if one is due.
-    pub(super) fn report(&mut self, stage: MirrorPhase) {
-        let is_new = std::mem::discriminant(&stage) != std::mem::discriminant(&self.stage);
-        self.stage = stage;
+    pub(super) fn report(&mut self, phase: MirrorPhase) {
+        let is_new = std::mem::discriminant(&phase) != std::mem::discriminant(&self.phase);
+        self.phase = phase;
         self.has_progressed = true;
         self.last_error = None;
         if self.is_terminal {
@@ -84,7 +84,7 @@ impl ProgressReporter {
     /// Formats the current progress as one line.
     pub(super) fn line(&self) -> String {
         let changes = self.changes;
-        match self.stage {
+        match self.phase {
             MirrorPhase::Connecting => "connecting".to_owned(),
             MirrorPhase::Copying(keys) => {
                 format!("copying: {keys} keys compared, {changes} changed")

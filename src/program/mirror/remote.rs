@@ -1,7 +1,7 @@
 //! The mirror's gRPC client for the source or the destination cluster.
 
 use super::error::{MirrorError, strip_control_chars};
-use crate::args::commands::mirror::{ClientTlsFiles, ClusterConnection, MirrorLogin};
+use crate::args::commands::mirror::{ClientTlsFiles, MirrorClusterSettings, MirrorLogin};
 use gatehouse::pb::etcdserverpb as pb;
 use gatehouse::platform::{
     Channel, ChannelOptions, ClientTls, Keepalive, TlsError, TlsFiles, TlsRules, with_deadline,
@@ -44,7 +44,7 @@ impl ClusterClient {
     /// # Errors
     /// Returns an error if the TLS files cannot be loaded.
     pub(super) fn new(
-        connection: &ClusterConnection,
+        connection: &MirrorClusterSettings,
         has_stream: bool,
     ) -> Result<ClusterClient, TlsError> {
         let tls = connection.tls.clone().map(client_tls).transpose()?;

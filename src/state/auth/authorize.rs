@@ -4,7 +4,7 @@
 //! entry.
 
 use super::super::command::{
-    Caller, Compare, Credential, DeleteRange, Identity, Put, Range, RawRange, Txn, TxnOp,
+    Caller, CallerIdentity, Compare, Credential, DeleteRange, Put, Range, RawRange, Txn, TxnOp,
 };
 use super::super::lease::Leases;
 use super::super::name::{RoleName, UserName};
@@ -117,9 +117,9 @@ impl AuthStore {
             return Ok(KeyAccess::Unrestricted);
         }
         let (name, credential) = match &caller.identity {
-            Identity::Internal => return Ok(KeyAccess::Unrestricted),
-            Identity::Anonymous => return Err(ApplyError::UserEmpty),
-            Identity::User(name, credential) => (name, credential),
+            CallerIdentity::Internal => return Ok(KeyAccess::Unrestricted),
+            CallerIdentity::Anonymous => return Err(ApplyError::UserEmpty),
+            CallerIdentity::User(name, credential) => (name, credential),
         };
         let user = self.users.get(name).ok_or(ApplyError::PermissionDenied)?;
         let epoch = self.epoch(user);
@@ -148,7 +148,7 @@ impl AuthStore {
         self.long_running_access(caller)?;
         let mut caller = caller.clone();
         if self.access(&caller).is_err()
-            && let Identity::User(_, credential) = &mut caller.identity
+            && let CallerIdentity::User(_, credential) = &mut caller.identity
         {
             *credential = Credential::Jwt(self.revision);
             caller.auth_revision = self.revision;
@@ -182,13 +182,15 @@ impl AuthStore {
             return Ok(AuthSubject::Unchecked);
         }
         match &caller.identity {
-            Identity::Internal => Ok(AuthSubject::Unchecked),
-            Identity::Anonymous => Err(ApplyError::UserEmpty),
-            Identity::User(name, _) if name.as_str().is_empty() => Err(ApplyError::UserEmpty),
-            Identity::User(name, credential) if self.is_credential_valid(name, credential) => {
+            CallerIdentity::Internal => Ok(AuthSubject::Unchecked),
+            CallerIdentity::Anonymous => Err(ApplyError::UserEmpty),
+            CallerIdentity::User(name, _) if name.as_str().is_empty() => Err(ApplyError::UserEmpty),
+            CallerIdentity::User(name, credential)
+                if self.is_credential_valid(name, credential) =>
+            {
                 Ok(AuthSubject::User(name))
             }
-            Identity::User(..) => Err(ApplyError::InvalidAuthToken),
+            CallerIdentity::User(..) => Err(ApplyError::InvalidAuthToken),
         }
     }
 
@@ -228,10 +230,10 @@ impl AuthStore {
 /// changes are no reason to reject the request.
 fn claimed_revision(caller: &Caller) -> Option<u64> {
     match caller.identity {
-        Identity::User(_, Credential::Jwt(_)) if planted(Bug::AuthRevisionIgnoredB) => None,
-        Identity::User(_, Credential::Jwt(claim)) => Some(claim.min(caller.auth_revision)),
-        Identity::User(..) if planted(Bug::StaleStampRefused) => Some(caller.auth_revision),
-        Identity::User(..) | Identity::Anonymous | Identity::Internal => None,
+        CallerIdentity::User(_, Credential::Jwt(_)) if planted(Bug::AuthRevisionIgnoredB) => None,
+        CallerIdentity::User(_, Credential::Jwt(claim)) => Some(claim.min(caller.auth_revision)),
+        CallerIdentity::User(..) if planted(Bug::StaleStampRefused) => Some(caller.auth_revision),
+        CallerIdentity::User(..) | CallerIdentity::Anonymous | CallerIdentity::Internal => None,
     }
 }
 
@@ -359,22 +361,22 @@ mod tests {
             refresh_count: 0,
             refresh_index: 1,
         };
-        State::restore(Image {
-            meta: Meta {
+        State::restore(StateImage {
+            meta: StateMeta {
                 auth_enabled: true,
                 auth_revision: 5,
-                ..Meta::default()
+                ..StateMeta::default()
             },
             users: BTreeMap::from([(user, alice)]),
             tokens: BTreeMap::from([(KEY, token)]),
-            ..Image::default()
+            ..StateImage::default()
         })
     }
 
     #[track_caller]
     fn check(issued_epoch: u64, resolved_epoch: u64, expected: Result<(), ApplyError>) {
         let credential = Credential::SimpleToken(KEY, resolved_epoch);
-        let identity = Identity::User("alice".into(), credential);
+        let identity = CallerIdentity::User("alice".into(), credential);
         let caller = Caller {
             identity,
             auth_revision: 5,
@@ -386,7 +388,7 @@ mod tests {
     }
 
     #[test]
-    fn token_is_valid_only_if_issued_and_resolved_in_the_users_epoch() {
+    fn token_issued_or_looked_up_before_a_password_change_is_invalid() {
         check(5, 5, Ok(()));
         check(3, 3, Err(ApplyError::InvalidAuthToken));
         check(3, 5, Err(ApplyError::InvalidAuthToken));

@@ -2,7 +2,7 @@
 
 use super::super::effects::ApplyEffects;
 use super::super::name::{ROOT, RoleName, UserName};
-use super::super::outcome::{ApplyError, Write};
+use super::super::outcome::{ApplyError, StoreWrite};
 use super::AuthStore;
 use crate::planted::{Bug, planted};
 
@@ -59,6 +59,6 @@ impl AuthStore {
         let dropped = self.tokens.clear();
         effects
             .writes
-            .extend(dropped.into_iter().map(|key| Write::Token(key, None)));
+            .extend(dropped.into_iter().map(|key| StoreWrite::Token(key, None)));
     }
 }

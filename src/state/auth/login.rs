@@ -5,7 +5,7 @@ use super::super::LoginRecord;
 use super::super::command::{Authenticate, TokenKey, TokenKind};
 use super::super::effects::ApplyEffects;
 use super::super::name::UserName;
-use super::super::outcome::{ApplyError, Response, Write};
+use super::super::outcome::{ApplyError, ApplyResponse, StoreWrite};
 use super::super::record::TokenRecord;
 use super::AuthStore;
 use crate::planted::{Bug, planted};
@@ -32,7 +32,7 @@ impl AuthStore {
         index: u64,
         login: Authenticate,
         effects: &mut ApplyEffects,
-    ) -> Result<Response, ApplyError> {
+    ) -> Result<ApplyResponse, ApplyError> {
         let Authenticate {
             user: name,
             epoch: compared_epoch,
@@ -49,11 +49,11 @@ impl AuthStore {
         }
         let epoch = self.epoch(user);
         if compared_epoch != epoch && !planted(Bug::AuthnChangepwToctouA) {
-            return Ok(Response::AuthenticateAgain);
+            return Ok(ApplyResponse::AuthenticateAgain);
         }
         match kind {
             // The member that received the login signs the JWT. Nothing is stored.
-            TokenKind::Jwt => Ok(Response::Admitted(self.revision)),
+            TokenKind::Jwt => Ok(ApplyResponse::Admitted(self.revision)),
             TokenKind::Simple => {
                 self.enforce_token_limits(&name, limits, effects)?;
                 let key = TokenKey { index, prefix_hash };
@@ -64,8 +64,8 @@ impl AuthStore {
                     refresh_index: index,
                 };
                 self.tokens.insert(key, record.clone());
-                effects.writes.push(Write::Token(key, Some(record)));
-                Ok(Response::Authenticated(key))
+                effects.writes.push(StoreWrite::Token(key, Some(record)));
+                Ok(ApplyResponse::Authenticated(key))
             }
         }
     }
@@ -78,20 +78,20 @@ mod tests {
     use crate::state::tests::memory_store::{MemoryStore, apply_as_cluster};
     use crate::state::*;
 
-    fn apply(state: &mut State, op: Op) -> Response {
+    fn apply(state: &mut State, op: Op) -> ApplyResponse {
         apply_as_cluster(state, op).unwrap()
     }
 
     /// Applies a login for a user whose password was changed after the login's password check. Returns the resulting
     /// state and response.
-    fn login_racing_password_change() -> (State, Response) {
+    fn login_racing_password_change() -> (State, ApplyResponse) {
         let hash = |text: &'static str| PasswordHash(text.into());
         let root = UserAdd {
             name: ROOT.into(),
             password: hash("old"),
             no_password: false,
         };
-        let mut state = State::restore(Image::default());
+        let mut state = State::restore(StateImage::default());
         apply(&mut state, Op::UserAdd(root));
         apply(&mut state, Op::UserGrantRole(ROOT.into(), ROOT.into()));
         apply(&mut state, Op::AuthEnable);
@@ -110,9 +110,9 @@ mod tests {
     }
 
     #[test]
-    fn login_issues_no_token_if_password_changed_after_comparison() {
+    fn login_issues_no_token_if_password_changed_after_it_was_verified() {
         let (state, response) = login_racing_password_change();
-        assert_eq!(response, Response::AuthenticateAgain);
+        assert_eq!(response, ApplyResponse::AuthenticateAgain);
         assert!(state.image().tokens.is_empty());
     }
 
@@ -124,13 +124,13 @@ mod tests {
             no_password: true,
             ..UserRecord::default()
         };
-        let mut state = State::restore(Image {
-            meta: Meta {
+        let mut state = State::restore(StateImage {
+            meta: StateMeta {
                 auth_enabled: true,
-                ..Meta::default()
+                ..StateMeta::default()
             },
             users: [("alice".into(), user)].into(),
-            ..Image::default()
+            ..StateImage::default()
         });
         let (user, kind) = ("alice".into(), TokenKind::Simple);
         let login = Authenticate {
@@ -157,12 +157,12 @@ mod tests {
         plant(Some(Bug::AuthnChangepwToctouA));
         let (state, response) = login_racing_password_change();
         plant(None);
-        let Response::Authenticated(key) = response else {
+        let ApplyResponse::Authenticated(key) = response else {
             panic!("no token in {response:?}")
         };
         let epoch = state.token(&key).unwrap().epoch;
         let credential = Credential::SimpleToken(key, epoch);
-        let identity = Identity::User(ROOT.into(), credential);
+        let identity = CallerIdentity::User(ROOT.into(), credential);
         let caller = Caller {
             identity,
             auth_revision: state.auth_revision(),

@@ -23,8 +23,8 @@ use super::command::{Permission, TokenKey};
 use super::digest;
 use super::effects::ApplyEffects;
 use super::name::{RoleName, UserName};
-use super::outcome::{Event, Write};
-use super::record::{Meta, TokenRecord, UserRecord};
+use super::outcome::{StateEvent, StoreWrite};
+use super::record::{StateMeta, TokenRecord, UserRecord};
 use crate::planted::{Bug, planted};
 use imbl::OrdMap;
 use permission_cache::PermissionCache;
@@ -52,7 +52,7 @@ pub(super) struct AuthStore {
 impl AuthStore {
     /// Builds the auth store, including all derived structures, from stored records.
     pub(super) fn restore(
-        meta: &Meta,
+        meta: &StateMeta,
         users: BTreeMap<UserName, UserRecord>,
         roles: BTreeMap<RoleName, Vec<Permission>>,
         tokens: BTreeMap<TokenKey, TokenRecord>,
@@ -114,7 +114,7 @@ impl AuthStore {
     }
 
     /// Fills in the auth fields of `meta`.
-    pub(super) fn fill_meta(&self, meta: &mut Meta) {
+    pub(super) fn fill_meta(&self, meta: &mut StateMeta) {
         meta.auth_enabled = self.enabled;
         meta.auth_revision = self.revision;
         meta.generation = self.generation;
@@ -122,7 +122,7 @@ impl AuthStore {
     }
 
     /// Returns the hash of the auth store. `meta` must describe the same state.
-    pub(super) fn hash(&self, meta: &Meta) -> u64 {
+    pub(super) fn hash(&self, meta: &StateMeta) -> u64 {
         let roles = self
             .roles
             .iter()
@@ -154,7 +154,7 @@ impl AuthStore {
     /// and notifies watchers.
     fn bump_generation(&mut self, effects: &mut ApplyEffects) {
         self.generation += 1;
-        effects.events.push(Event::AuthChanged);
+        effects.events.push(StateEvent::AuthChanged);
     }
 
     /// Writes a user, or deletes it (`None`), and updates the permission cache.
@@ -165,6 +165,6 @@ impl AuthStore {
         };
         self.permissions
             .set_user(&name, before.as_ref(), user.as_ref(), &self.roles);
-        effects.writes.push(Write::User(name, user));
+        effects.writes.push(StoreWrite::User(name, user));
     }
 }

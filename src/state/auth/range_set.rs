@@ -104,7 +104,7 @@ impl RangeSet {
 mod tests {
     use super::*;
     use crate::state::RawRange;
-    use crate::state::tests::small_keys::{probes, range_contains, raw_ranges};
+    use crate::state::tests::small_keys::{range_contains, raw_ranges, sample_keys};
     use proptest::prelude::*;
 
     fn set_of(grants: &[RawRange]) -> RangeSet {
@@ -138,7 +138,7 @@ mod tests {
         ) {
             let set = set_of(&grants);
             assert_canonical(&set);
-            let probes = probes();
+            let probes = sample_keys();
             let granted: Vec<bool> =
                 probes.iter().map(|key| grants.iter().any(|grant| range_contains(grant, key))).collect();
             for query in raw_ranges() {
@@ -152,7 +152,7 @@ mod tests {
         }
 
         #[test]
-        fn set_is_independent_of_grant_order(
+        fn permission_range_set_is_independent_of_grant_order(
             grants in proptest::collection::vec(proptest::sample::select(raw_ranges()), 0..8),
         ) {
             let mut reversed = grants.clone();
@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn covers_handles_interval_boundaries() {
+    fn range_set_coverage_is_correct_at_interval_boundaries() {
         check(&[("a", "c")], ("a", ""), true);
         check(&[("a", "c")], ("c", ""), false);
         check(&[("a", "c")], ("b", "c"), true);

@@ -218,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn role_round_trips_through_its_rows_at_every_size() {
+    fn role_of_any_size_round_trips_through_its_database_rows() {
         let name = RoleName::from("role");
         let (mut role, mut rows) = (Role::default(), BTreeMap::new());
         let kind = PermissionKind::Read;
@@ -244,7 +244,7 @@ mod tests {
     }
 
     #[test]
-    fn row_names_are_unique_and_parse_back_to_role_and_page() {
+    fn role_row_names_are_unique_and_parse_back_to_role_and_page_number() {
         let names = [
             "",
             "a",

@@ -4,7 +4,7 @@
 use super::super::command::{Permission, PermissionKind, RawRange};
 use super::super::effects::ApplyEffects;
 use super::super::name::{ROOT, RoleName};
-use super::super::outcome::{ApplyError, Write};
+use super::super::outcome::{ApplyError, StoreWrite};
 use super::AuthStore;
 use super::role::{Role, RoleRowWrite};
 use crate::planted::{Bug, planted};
@@ -60,7 +60,7 @@ impl AuthStore {
             if planted(Bug::RoleDeleteKeepsCache) {
                 self.permissions.remove_holder(&holder, &name);
                 self.users.insert(holder.clone(), user.clone());
-                effects.writes.push(Write::User(holder, Some(user)));
+                effects.writes.push(StoreWrite::User(holder, Some(user)));
             } else {
                 self.set_user(holder, Some(user), effects);
             }
@@ -150,7 +150,7 @@ impl AuthStore {
 /// Adds a store write to `effects` for each of the given database rows of a role.
 fn write_rows(rows: impl IntoIterator<Item = RoleRowWrite>, effects: &mut ApplyEffects) {
     let writes = rows.into_iter();
-    let writes = writes.map(|(name, permissions)| Write::Role(name, permissions));
+    let writes = writes.map(|(name, permissions)| StoreWrite::Role(name, permissions));
     effects.writes.extend(writes);
 }
 

@@ -4,7 +4,7 @@
 use super::super::command::{TokenKey, TokenLimits};
 use super::super::effects::ApplyEffects;
 use super::super::name::UserName;
-use super::super::outcome::{ApplyError, Write};
+use super::super::outcome::{ApplyError, StoreWrite};
 use super::AuthStore;
 use crate::planted::{Bug, planted};
 
@@ -20,7 +20,7 @@ impl AuthStore {
         for key in keys {
             if let Some(record) = self.tokens.refresh(key, index) {
                 let record = record.clone();
-                effects.writes.push(Write::Token(*key, Some(record)));
+                effects.writes.push(StoreWrite::Token(*key, Some(record)));
             }
         }
     }
@@ -92,7 +92,7 @@ impl AuthStore {
     /// Deletes a token if it exists.
     fn drop_token(&mut self, key: &TokenKey, effects: &mut ApplyEffects) {
         if self.tokens.remove(key).is_some() {
-            effects.writes.push(Write::Token(*key, None));
+            effects.writes.push(StoreWrite::Token(*key, None));
         }
     }
 }
@@ -112,13 +112,13 @@ mod tests {
             password: PasswordHash("hash".into()),
             ..UserRecord::default()
         };
-        let mut state = State::restore(Image {
-            meta: Meta {
+        let mut state = State::restore(StateImage {
+            meta: StateMeta {
                 auth_enabled: true,
-                ..Meta::default()
+                ..StateMeta::default()
             },
             users: [("alice".into(), user)].into(),
-            ..Image::default()
+            ..StateImage::default()
         });
         for _ in 0..3 {
             login(&mut state);
@@ -138,7 +138,7 @@ mod tests {
             },
         };
         let response = apply(state, Op::Authenticate(login));
-        assert!(matches!(response, Ok(Response::Authenticated(_))));
+        assert!(matches!(response, Ok(ApplyResponse::Authenticated(_))));
     }
 
     fn key(index: u64) -> TokenKey {
@@ -161,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn refresh_overrides_stale_expiry_and_login_evicts_least_recently_used() {
+    fn refreshed_token_survives_stale_expiry_and_eviction_by_a_new_login() {
         assert_eq!(surviving_tokens(None), [1, 3, 6]);
     }
 

@@ -4,7 +4,7 @@
 use super::super::command::UserAdd;
 use super::super::effects::ApplyEffects;
 use super::super::name::{ROOT, RoleName, UserName};
-use super::super::outcome::{ApplyError, Write};
+use super::super::outcome::{ApplyError, StoreWrite};
 use super::super::password::PasswordHash;
 use super::super::record::UserRecord;
 use super::AuthStore;
@@ -158,13 +158,13 @@ impl AuthStore {
         let kept = self.tokens.planted_move_to_epoch(name, epoch).into_iter();
         effects
             .writes
-            .extend(kept.map(|(key, record)| Write::Token(key, Some(record))));
+            .extend(kept.map(|(key, record)| StoreWrite::Token(key, Some(record))));
     }
 
     fn drop_tokens(&mut self, name: &UserName, effects: &mut ApplyEffects) {
         let dropped = self.tokens.remove_user(name);
         effects
             .writes
-            .extend(dropped.into_iter().map(|key| Write::Token(key, None)));
+            .extend(dropped.into_iter().map(|key| StoreWrite::Token(key, None)));
     }
 }

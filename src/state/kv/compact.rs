@@ -2,7 +2,7 @@
 //! the index and the store until a background [`CompactionSweep`](super::CompactionSweep) removes them.
 
 use super::super::effects::ApplyEffects;
-use super::super::outcome::{ApplyError, Write};
+use super::super::outcome::{ApplyError, StoreWrite};
 use super::super::version::Version;
 use super::index::KvIndex;
 use crate::planted::{Bug, planted};
@@ -40,7 +40,7 @@ pub(in crate::state) fn compact(
     let removed = index.compact_in_one_step(revision, last);
     effects
         .writes
-        .extend(removed.into_iter().map(Write::KvGone));
+        .extend(removed.into_iter().map(StoreWrite::KvGone));
     Ok(())
 }
 

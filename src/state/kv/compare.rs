@@ -1,14 +1,18 @@
 //! Evaluates the comparisons of a transaction, following etcd's `server/etcdserver/txn/txn.go`.
 
-use super::super::command::{Compare, Operand, Relation, Txn};
-use super::super::values::{ValueError, Values};
-use super::index::{KvIndex, ReadAt};
+use super::super::command::{Compare, CompareOperand, CompareOperator, Txn};
+use super::super::values::{ValueError, ValueSource};
+use super::index::{KvIndex, ReadRevision};
 use super::version::KeyMeta;
 use std::cmp::Ordering;
 use std::ops::ControlFlow;
 
 /// Whether every comparison of `txn` holds for the current keys.
-pub(super) fn all_hold(kv: &KvIndex, txn: &Txn, values: &dyn Values) -> Result<bool, ValueError> {
+pub(super) fn all_hold(
+    kv: &KvIndex,
+    txn: &Txn,
+    values: &dyn ValueSource,
+) -> Result<bool, ValueError> {
     for compare in &txn.compares {
         if !holds(kv, compare, values)? {
             return Ok(false);
@@ -17,9 +21,9 @@ pub(super) fn all_hold(kv: &KvIndex, txn: &Txn, values: &dyn Values) -> Result<b
     Ok(true)
 }
 
-fn holds(kv: &KvIndex, compare: &Compare, values: &dyn Values) -> Result<bool, ValueError> {
+fn holds(kv: &KvIndex, compare: &Compare, values: &dyn ValueSource) -> Result<bool, ValueError> {
     let mut metas = Vec::new();
-    kv.visit(&compare.range, ReadAt::Newest, |_, meta| {
+    kv.visit(&compare.range, ReadRevision::Newest, |_, meta| {
         metas.push(meta);
         ControlFlow::Continue(())
     });
@@ -38,29 +42,33 @@ fn holds(kv: &KvIndex, compare: &Compare, values: &dyn Values) -> Result<bool, V
 /// an empty one, so every value comparison fails.
 fn holds_for_absent(compare: &Compare) -> bool {
     match compare.operand {
-        Operand::Version(operand)
-        | Operand::Create(operand)
-        | Operand::Mod(operand)
-        | Operand::Lease(operand) => satisfies(compare.relation, 0.cmp(&operand)),
-        Operand::Value(_) => false,
+        CompareOperand::Version(operand)
+        | CompareOperand::Create(operand)
+        | CompareOperand::Mod(operand)
+        | CompareOperand::Lease(operand) => satisfies(compare.relation, 0.cmp(&operand)),
+        CompareOperand::Value(_) => false,
     }
 }
 
-fn ordering(operand: &Operand, meta: KeyMeta, values: &dyn Values) -> Result<Ordering, ValueError> {
+fn ordering(
+    operand: &CompareOperand,
+    meta: KeyMeta,
+    values: &dyn ValueSource,
+) -> Result<Ordering, ValueError> {
     Ok(match operand {
-        Operand::Version(operand) => meta.version.cmp(operand),
-        Operand::Create(operand) => meta.create_revision.cmp(operand),
-        Operand::Mod(operand) => meta.at.main.cmp(operand),
-        Operand::Lease(operand) => meta.lease.cmp(operand),
-        Operand::Value(operand) => values.value(meta.at)?.cmp(operand),
+        CompareOperand::Version(operand) => meta.version.cmp(operand),
+        CompareOperand::Create(operand) => meta.create_revision.cmp(operand),
+        CompareOperand::Mod(operand) => meta.at.main.cmp(operand),
+        CompareOperand::Lease(operand) => meta.lease.cmp(operand),
+        CompareOperand::Value(operand) => values.value(meta.at)?.cmp(operand),
     })
 }
 
-fn satisfies(relation: Relation, ordering: Ordering) -> bool {
+fn satisfies(relation: CompareOperator, ordering: Ordering) -> bool {
     match relation {
-        Relation::Equal => ordering.is_eq(),
-        Relation::NotEqual => ordering.is_ne(),
-        Relation::Greater => ordering.is_gt(),
-        Relation::Less => ordering.is_lt(),
+        CompareOperator::Equal => ordering.is_eq(),
+        CompareOperator::NotEqual => ordering.is_ne(),
+        CompareOperator::Greater => ordering.is_gt(),
+        CompareOperator::Less => ordering.is_lt(),
     }
 }

@@ -14,19 +14,19 @@ use std::ops::ControlFlow;
 
 /// The revision at which a read is evaluated: the latest state or a past revision.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::state) enum ReadAt {
+pub(in crate::state) enum ReadRevision {
     /// The latest state, including the changes of the log entry that is being applied.
     Newest,
     /// The state at the end of this revision.
     Revision(i64),
 }
 
-impl ReadAt {
+impl ReadRevision {
     /// Returns the highest revision that the read can see.
     fn last(self) -> i64 {
         match self {
-            ReadAt::Newest => i64::MAX,
-            ReadAt::Revision(revision) => revision,
+            ReadRevision::Newest => i64::MAX,
+            ReadRevision::Revision(revision) => revision,
         }
     }
 }
@@ -205,7 +205,7 @@ impl KvIndex {
     pub(in crate::state) fn visit(
         &self,
         range: &RawRange,
-        read: ReadAt,
+        read: ReadRevision,
         mut visit: impl FnMut(&[u8], KeyMeta) -> ControlFlow<()>,
     ) {
         if range.is_single() {
@@ -228,7 +228,7 @@ impl KvIndex {
 
     /// Counts the keys of `range` that exist at the revision `read`. Subtrees that have not changed since that revision
     /// are counted without a scan.
-    pub(in crate::state) fn count(&self, range: &RawRange, read: ReadAt) -> usize {
+    pub(in crate::state) fn count(&self, range: &RawRange, read: ReadRevision) -> usize {
         let interval = range.interval();
         if interval.is_empty() {
             return 0;
@@ -239,7 +239,7 @@ impl KvIndex {
 
     /// Returns the version of a key that is visible at the revision `read`, or `None` if the key did not exist then.
     /// `latest` is the key's latest version.
-    fn alive_at(&self, latest: &LatestVersion, read: ReadAt) -> Option<KeyMeta> {
+    fn alive_at(&self, latest: &LatestVersion, read: ReadRevision) -> Option<KeyMeta> {
         let last = read.last();
         if latest.at.main <= last {
             return latest.version.live(latest.at);

@@ -3,8 +3,8 @@
 
 use super::super::command::{Range, SortOrder, SortTarget};
 use super::super::outcome::{ApplyError, KeyValue, RangeResult};
-use super::super::values::{ReadError, ValueError, Values};
-use super::index::{KvIndex, ReadAt};
+use super::super::values::{ReadError, ValueError, ValueSource};
+use super::index::{KvIndex, ReadRevision};
 use super::version::KeyMeta;
 use bytes::Bytes;
 use std::cmp::Ordering;
@@ -18,20 +18,22 @@ use std::ops::ControlFlow;
 pub(in crate::state) fn read_range(
     kv: &KvIndex,
     range: &Range,
-    values: &dyn Values,
+    values: &dyn ValueSource,
 ) -> Result<RangeResult, ReadError> {
     match read_at(range) {
-        ReadAt::Revision(revision) if revision > kv.revision => {
+        ReadRevision::Revision(revision) if revision > kv.revision => {
             Err(ApplyError::FutureRevision.into())
         }
-        ReadAt::Revision(revision) if revision < kv.compact_revision => {
+        ReadRevision::Revision(revision) if revision < kv.compact_revision => {
             Err(ApplyError::Compacted.into())
         }
         // A read at the latest revision can use the current keys, which are cheaper to scan.
-        ReadAt::Revision(revision) if revision == kv.revision => {
-            Ok(select(kv, range, ReadAt::Newest, values)?)
+        ReadRevision::Revision(revision) if revision == kv.revision => {
+            Ok(select(kv, range, ReadRevision::Newest, values)?)
         }
-        read @ (ReadAt::Revision(_) | ReadAt::Newest) => Ok(select(kv, range, read, values)?),
+        read @ (ReadRevision::Revision(_) | ReadRevision::Newest) => {
+            Ok(select(kv, range, read, values)?)
+        }
     }
 }
 
@@ -48,11 +50,11 @@ pub(super) fn check_revision(kv: &KvIndex, range: &Range) -> Result<(), ApplyErr
 }
 
 /// Returns the revision at which `range` reads. Zero or less means the latest.
-pub(super) fn read_at(range: &Range) -> ReadAt {
+pub(super) fn read_at(range: &Range) -> ReadRevision {
     if range.revision > 0 {
-        ReadAt::Revision(range.revision)
+        ReadRevision::Revision(range.revision)
     } else {
-        ReadAt::Newest
+        ReadRevision::Newest
     }
 }
 
@@ -60,8 +62,8 @@ pub(super) fn read_at(range: &Range) -> ReadAt {
 pub(super) fn select(
     kv: &KvIndex,
     range: &Range,
-    read: ReadAt,
-    values: &dyn Values,
+    read: ReadRevision,
+    values: &dyn ValueSource,
 ) -> Result<RangeResult, ValueError> {
     let limit = usize::try_from(range.limit).ok().filter(|limit| *limit > 0);
     // In key order and without filters, reading one key beyond the limit is enough to know that there are more.
@@ -185,7 +187,7 @@ mod tests {
     /// A store that fails every read.
     struct FailingStore;
 
-    impl Values for FailingStore {
+    impl ValueSource for FailingStore {
         fn value(&self, at: KvRevision) -> Result<Bytes, ValueError> {
             Err(ValueError {
                 at,
@@ -204,14 +206,14 @@ mod tests {
             ..KvRecord::default()
         };
         let at = |main| KvRevision { main, sub: 0 };
-        State::restore(Image {
-            meta: Meta {
+        State::restore(StateImage {
+            meta: StateMeta {
                 kv_revision: 4,
                 compact_revision: 3,
-                ..Meta::default()
+                ..StateMeta::default()
             },
             history: BTreeMap::from([(at(2), record(1)), (at(4), record(2))]),
-            ..Image::default()
+            ..StateImage::default()
         })
     }
 
@@ -253,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn store_failure_is_reported_as_a_value_error_not_a_rejection() {
+    fn store_failure_during_a_read_is_distinct_from_a_rejected_request() {
         let mut state = compacted();
         let broken = |main| ValueError {
             at: KvRevision { main, sub: 0 },

@@ -1,6 +1,6 @@
 //! Model-based tests that compare the key index with a linear scan over a list of all versions.
 
-use super::index::ReadAt;
+use super::index::ReadRevision;
 use super::{CompactionSweep, KvIndex};
 use crate::state::command::RawRange;
 use crate::state::lease::Leases;
@@ -80,7 +80,10 @@ impl IndexModel {
             RawRange { key, range_end },
         ];
         for range in &ranges {
-            for (read, revision) in [(ReadAt::Newest, newest), (ReadAt::Revision(past), past)] {
+            for (read, revision) in [
+                (ReadRevision::Newest, newest),
+                (ReadRevision::Revision(past), past),
+            ] {
                 let mut found = Vec::new();
                 self.index.visit(range, read, |key, meta| {
                     found.push((Bytes::copy_from_slice(key), meta.at.main));
@@ -157,7 +160,7 @@ fn index_matches_a_linear_scan_of_all_versions() {
 }
 
 #[test]
-fn sweep_amid_writes_and_restarts_removes_exactly_the_obsolete_versions() {
+fn incremental_compaction_removes_only_obsolete_versions_despite_writes_and_restarts() {
     const BUDGET: usize = 40;
     let mut model = IndexModel::new(1);
     let write = |model: &mut IndexModel, count| {
@@ -198,7 +201,7 @@ fn sweep_amid_writes_and_restarts_removes_exactly_the_obsolete_versions() {
 }
 
 #[test]
-fn sweep_and_one_step_compaction_give_the_same_index() {
+fn incremental_and_one_step_compaction_give_the_same_index() {
     let mut model = IndexModel::new(2);
     for number in 0..10_000 {
         model.write(number % 3 == 0);
@@ -215,7 +218,7 @@ fn sweep_and_one_step_compaction_give_the_same_index() {
 }
 
 #[test]
-fn keys_longer_than_the_node_size_limit_are_restored() {
+fn index_is_restored_with_keys_longer_than_a_tree_nodes_byte_limit() {
     let record = |main: i64| {
         let key = format!("{main:020000}").into();
         (

@@ -3,10 +3,10 @@
 
 use super::super::command::{DeleteRange, Put, Range};
 use super::super::effects::ApplyEffects;
-use super::super::outcome::{DeleteResult, Event, KeyValue, RangeResult, Write};
+use super::super::outcome::{DeleteResult, KeyValue, RangeResult, StateEvent, StoreWrite};
 use super::super::record::{KvRecord, KvRevision};
-use super::super::values::{ValueError, Values};
-use super::index::{KvIndex, ReadAt};
+use super::super::values::{ValueError, ValueSource};
+use super::index::{KvIndex, ReadRevision};
 use super::range_read::{key_value, read_at, select};
 use super::version::KeyMeta;
 use crate::planted::{Bug, planted};
@@ -22,14 +22,14 @@ pub(super) struct KvWriter<'a> {
 
 /// Source of values while a log entry is being applied: the stored values plus those that the entry has written so far.
 struct PendingValues<'a> {
-    stored: &'a dyn Values,
+    stored: &'a dyn ValueSource,
     /// Main revision that the current log entry creates.
     main: i64,
     /// Values that the current log entry has written so far, indexed by sub-revision.
     written: Vec<Bytes>,
 }
 
-impl Values for PendingValues<'_> {
+impl ValueSource for PendingValues<'_> {
     fn value(&self, at: KvRevision) -> Result<Bytes, ValueError> {
         if at.main != self.main {
             return self.stored.value(at);
@@ -47,7 +47,7 @@ impl<'a> KvWriter<'a> {
     /// Starts writing the next revision.
     pub(super) fn new(
         kv: &'a mut KvIndex,
-        stored: &'a dyn Values,
+        stored: &'a dyn ValueSource,
         effects: &'a mut ApplyEffects,
     ) -> KvWriter<'a> {
         let main = kv.revision + 1;
@@ -121,7 +121,7 @@ impl<'a> KvWriter<'a> {
             version,
             lease,
         };
-        let event = Event::Put(key_value(key.clone(), meta, record.value.clone()));
+        let event = StateEvent::Put(key_value(key.clone(), meta, record.value.clone()));
         self.record_change(at, record, event);
         Ok(previous
             .filter(|_| prev_kv)
@@ -134,10 +134,11 @@ impl<'a> KvWriter<'a> {
         delete: &DeleteRange,
     ) -> Result<DeleteResult, ValueError> {
         let mut keys = Vec::new();
-        self.kv.visit(&delete.range, ReadAt::Newest, |key, meta| {
-            keys.push((Bytes::copy_from_slice(key), meta));
-            ControlFlow::Continue(())
-        });
+        self.kv
+            .visit(&delete.range, ReadRevision::Newest, |key, meta| {
+                keys.push((Bytes::copy_from_slice(key), meta));
+                ControlFlow::Continue(())
+            });
         let mut deleted = DeleteResult::default();
         for (key, meta) in keys {
             deleted.deleted += 1;
@@ -154,7 +155,7 @@ impl<'a> KvWriter<'a> {
     /// Deletes an existing key.
     pub(super) fn delete(&mut self, key: Bytes) {
         let at = self.next_revision();
-        let event = Event::Delete(key.clone(), at.main);
+        let event = StateEvent::Delete(key.clone(), at.main);
         let record = KvRecord {
             key,
             tombstone: true,
@@ -173,10 +174,10 @@ impl<'a> KvWriter<'a> {
         }
     }
 
-    fn record_change(&mut self, at: KvRevision, record: KvRecord, event: Event) {
+    fn record_change(&mut self, at: KvRevision, record: KvRecord, event: StateEvent) {
         self.kv.record(at, &record);
         self.values.written.push(record.value.clone());
         self.effects.events.push(event);
-        self.effects.writes.push(Write::Kv(at, record));
+        self.effects.writes.push(StoreWrite::Kv(at, record));
     }
 }

@@ -5,7 +5,7 @@ mod alarms;
 
 use super::command::{Alarm, AlarmChange, MemberAdd, MemberOp, MemberPublish};
 use super::effects::ApplyEffects;
-use super::outcome::{ApplyError, Write};
+use super::outcome::{ApplyError, StoreWrite};
 use super::record::{MemberRecord, MemberRole};
 use imbl::OrdMap;
 use std::collections::BTreeMap;
@@ -216,7 +216,7 @@ impl MemberTable {
 
     fn write(&mut self, id: u64, record: MemberRecord, effects: &mut ApplyEffects) {
         self.0.insert(id, record.clone());
-        effects.writes.push(Write::Member(id, record));
+        effects.writes.push(StoreWrite::Member(id, record));
     }
 }
 

@@ -1,7 +1,7 @@
 //! Compares permission checks with a model that uses no intervals. In the model, a range is the set of its keys, and a
 //! request of any kind is allowed exactly if each of its keys is granted.
 
-use super::small_keys::{probes, range_contains, raw_ranges};
+use super::small_keys::{range_contains, raw_ranges, sample_keys};
 use crate::state::*;
 use proptest::prelude::*;
 use proptest::sample::select;
@@ -12,9 +12,9 @@ use std::collections::{BTreeMap, BTreeSet};
 const GRANTS: u32 = 256;
 
 /// A set of sample keys as a bit mask: bit n stands for the n-th key that `probes` returns.
-type ProbeSet = u128;
+type SampleKeySet = u128;
 
-fn keys_of(range: &RawRange, probes: &[Bytes]) -> ProbeSet {
+fn keys_of(range: &RawRange, probes: &[Bytes]) -> SampleKeySet {
     let bits = probes.iter().enumerate();
     bits.filter(|(_, key)| range_contains(range, key))
         .fold(0, |keys, (at, _)| keys | 1 << at)
@@ -29,14 +29,14 @@ fn state(roles: BTreeMap<RoleName, Vec<Permission>>, holder: &str) -> State {
     };
     let mut users = BTreeMap::from([("alice".into(), UserRecord::default())]);
     users.insert(holder.into(), user);
-    State::restore(Image {
-        meta: Meta {
+    State::restore(StateImage {
+        meta: StateMeta {
             auth_enabled: true,
-            ..Meta::default()
+            ..StateMeta::default()
         },
         users,
         roles,
-        ..Image::default()
+        ..StateImage::default()
     })
 }
 
@@ -57,8 +57,8 @@ fn delete(range: &RawRange, prev_kv: bool) -> DeleteRange {
 fn compare(range: &RawRange) -> Compare {
     Compare {
         range: range.clone(),
-        relation: Relation::Equal,
-        operand: Operand::Version(0),
+        relation: CompareOperator::Equal,
+        operand: CompareOperand::Version(0),
     }
 }
 
@@ -107,13 +107,13 @@ fn requests(range: &RawRange) -> Vec<(Op, bool, bool)> {
 
 fn by_certificate(user: &str) -> Caller {
     Caller {
-        identity: Identity::User(user.into(), Credential::Certificate),
+        identity: CallerIdentity::User(user.into(), Credential::Certificate),
         auth_revision: 0,
     }
 }
 
 #[test]
-fn admin_and_internal_operations_reject_other_callers() {
+fn admin_only_and_server_only_operations_are_denied_to_other_callers() {
     let state = state(BTreeMap::from([(ROOT.into(), Vec::new())]), "root");
     let (range, grant) = (RawRange::single(&"k".into()), LeaseGrant { id: 7, ttl: 9 });
     let user = UserAdd {
@@ -194,8 +194,8 @@ proptest! {
             0..8,
         ),
     ) {
-        let probes = probes();
-        prop_assert!(probes.len() <= ProbeSet::BITS as usize);
+        let probes = sample_keys();
+        prop_assert!(probes.len() <= SampleKeySet::BITS as usize);
         let mut roles: BTreeMap<RoleName, Vec<Permission>> = BTreeMap::new();
         let (mut readable, mut writable) = (0, 0);
         // A role has at most one permission per range.

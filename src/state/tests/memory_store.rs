@@ -1,21 +1,23 @@
 //! An in-memory store for tests. It applies the writes of log entries as the real store does, and serves values from
 //! them. After a sequence of entries, it holds what a member would find on its disk.
 
-use crate::state::{AppliedEntry, Image, KvRevision, Meta, ValueError, Values, Write};
+use crate::state::{
+    AppliedEntry, KvRevision, StateImage, StateMeta, StoreWrite, ValueError, ValueSource,
+};
 #[cfg(simulated)]
-use crate::state::{ApplyError, Caller, Command, Identity, Op, Response, State};
+use crate::state::{ApplyError, ApplyResponse, Caller, CallerIdentity, Command, Op, State};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 
 #[derive(Clone, Debug, Default)]
 pub(in crate::state) struct MemoryStore {
-    image: Image,
+    image: StateImage,
     values: BTreeMap<KvRevision, Bytes>,
 }
 
 impl MemoryStore {
     /// Creates a store that holds the state records in `image`, but no values of keys.
-    pub(in crate::state) fn from_image(image: Image) -> MemoryStore {
+    pub(in crate::state) fn from_image(image: StateImage) -> MemoryStore {
         MemoryStore {
             image,
             ..MemoryStore::default()
@@ -23,11 +25,11 @@ impl MemoryStore {
     }
 
     /// Stores the writes of an applied log entry, together with the state's metadata after that entry.
-    pub(in crate::state) fn commit(&mut self, applied: &AppliedEntry, meta: Meta) {
+    pub(in crate::state) fn commit(&mut self, applied: &AppliedEntry, meta: StateMeta) {
         assert_eq!(meta.applied_index, applied.index);
         for write in applied.writes.clone() {
             match write {
-                Write::Kv(at, mut record) => {
+                StoreWrite::Kv(at, mut record) => {
                     let value = std::mem::take(&mut record.value);
                     assert!(
                         self.image.history.insert(at, record).is_none(),
@@ -35,29 +37,31 @@ impl MemoryStore {
                     );
                     self.values.insert(at, value);
                 }
-                Write::User(name, user) => insert_or_remove(&mut self.image.users, name, user),
-                Write::Role(name, role) => insert_or_remove(&mut self.image.roles, name, role),
-                Write::KvGone(at) => {
+                StoreWrite::User(name, user) => insert_or_remove(&mut self.image.users, name, user),
+                StoreWrite::Role(name, role) => insert_or_remove(&mut self.image.roles, name, role),
+                StoreWrite::KvGone(at) => {
                     self.image.history.remove(&at);
                 }
-                Write::Lease(id, lease) => insert_or_remove(&mut self.image.leases, id, lease),
-                Write::Member(id, member) => {
+                StoreWrite::Lease(id, lease) => insert_or_remove(&mut self.image.leases, id, lease),
+                StoreWrite::Member(id, member) => {
                     self.image.members.insert(id, member);
                 }
-                Write::V2(row) => self.image.v2.put(row),
-                Write::Token(key, token) => insert_or_remove(&mut self.image.tokens, key, token),
+                StoreWrite::V2(row) => self.image.v2.put(row),
+                StoreWrite::Token(key, token) => {
+                    insert_or_remove(&mut self.image.tokens, key, token)
+                }
             }
         }
         self.image.meta = meta;
     }
 
     /// Returns the stored state.
-    pub(in crate::state) fn image(&self) -> Image {
+    pub(in crate::state) fn image(&self) -> StateImage {
         self.image.clone()
     }
 }
 
-impl Values for MemoryStore {
+impl ValueSource for MemoryStore {
     fn value(&self, at: KvRevision) -> Result<Bytes, ValueError> {
         let value = self.values.get(&at).cloned();
         value.ok_or_else(|| ValueError {
@@ -72,10 +76,10 @@ impl Values for MemoryStore {
 pub(in crate::state) fn apply_as_cluster(
     state: &mut State,
     op: Op,
-) -> Result<Response, ApplyError> {
+) -> Result<ApplyResponse, ApplyError> {
     let index = state.meta().applied_index + 1;
     let caller = Caller {
-        identity: Identity::Internal,
+        identity: CallerIdentity::Internal,
         auth_revision: 0,
     };
     let command = Command {

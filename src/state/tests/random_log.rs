@@ -103,15 +103,15 @@ fn delete_range() -> impl Strategy<Value = DeleteRange> {
 
 fn compare() -> impl Strategy<Value = Compare> {
     let relations = [
-        Relation::Equal,
-        Relation::NotEqual,
-        Relation::Greater,
-        Relation::Less,
+        CompareOperator::Equal,
+        CompareOperator::NotEqual,
+        CompareOperator::Greater,
+        CompareOperator::Less,
     ];
     let operand = prop_oneof![
-        (0..3i64).prop_map(Operand::Version),
-        (0..9i64).prop_map(Operand::Mod),
-        select(vec!["", "1"]).prop_map(|value| Operand::Value(value.into())),
+        (0..3i64).prop_map(CompareOperand::Version),
+        (0..9i64).prop_map(CompareOperand::Mod),
+        select(vec!["", "1"]).prop_map(|value| CompareOperand::Value(value.into())),
     ];
     let parts = (raw_range(), select(relations.to_vec()), operand);
     parts.prop_map(|(range, relation, operand)| Compare {
@@ -212,7 +212,7 @@ struct TestMember {
 impl TestMember {
     /// Creates a member with auth enabled and the users `root` and `alice`.
     fn new() -> TestMember {
-        let state = State::restore(Image::default());
+        let state = State::restore(StateImage::default());
         let mut member = TestMember {
             state,
             store: MemoryStore::default(),
@@ -249,7 +249,7 @@ impl TestMember {
         });
         let applied = self.state.apply(index, 1, command, &self.store).unwrap();
         self.store.commit(&applied, self.state.meta());
-        if let Ok(Response::Authenticated(key)) = applied.result {
+        if let Ok(ApplyResponse::Authenticated(key)) = applied.result {
             let token = self.state.token(&key).unwrap();
             self.issued.push((token.user.clone(), key, token.epoch));
         }
@@ -307,21 +307,24 @@ impl TestMember {
     fn caller(&self, spec: &CallerSpec) -> Caller {
         let now = self.state.auth_revision();
         let (identity, auth_revision) = match spec {
-            CallerSpec::Internal => (Identity::Internal, 0),
+            CallerSpec::Internal => (CallerIdentity::Internal, 0),
             CallerSpec::Anonymous => return Caller::ANONYMOUS,
             CallerSpec::Certificate(user, lag) => {
-                let identity = Identity::User(user.clone(), Credential::Certificate);
+                let identity = CallerIdentity::User(user.clone(), Credential::Certificate);
                 (identity, now.saturating_sub(*lag))
             }
             CallerSpec::Jwt(user, lag) => {
                 let claim = now.saturating_sub(*lag);
-                (Identity::User(user.clone(), Credential::Jwt(claim)), claim)
+                (
+                    CallerIdentity::User(user.clone(), Credential::Jwt(claim)),
+                    claim,
+                )
             }
             CallerSpec::Token(_) if self.issued.is_empty() => return Caller::ANONYMOUS,
             CallerSpec::Token(token_index) => {
                 let (user, key, epoch) = &self.issued[token_index % self.issued.len()];
                 let credential = Credential::SimpleToken(*key, *epoch);
-                (Identity::User(user.clone(), credential), now)
+                (CallerIdentity::User(user.clone(), credential), now)
             }
         };
         Caller {
@@ -346,7 +349,7 @@ fn root_grant() -> Op {
 
 /// Whether the stored user and role records give `user` the `wanted` access to `key`. This is a simple reference
 /// implementation, which uses neither merged intervals nor the permission cache.
-fn records_allow(image: &Image, user: &UserName, key: &[u8], wanted: PermissionKind) -> bool {
+fn records_allow(image: &StateImage, user: &UserName, key: &[u8], wanted: PermissionKind) -> bool {
     let Some(user) = image.users.get(user) else {
         return false;
     };
@@ -411,8 +414,8 @@ fn assert_access_matches_records(member: &TestMember) {
 }
 
 /// Returns the parts of `image` that the auth hash covers.
-fn auth_part(image: &Image) -> impl PartialEq + use<> {
-    let Meta {
+fn auth_part(image: &StateImage) -> impl PartialEq + use<> {
+    let StateMeta {
         auth_enabled,
         auth_revision,
         generation,
@@ -432,7 +435,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(192))]
 
     #[test]
-    fn state_equals_its_restored_copy_after_every_entry(steps in steps()) {
+    fn state_restored_from_the_store_equals_live_state_after_every_log_entry(steps in steps()) {
         let mut member = TestMember::new();
         for step in &steps {
             let before = member.state.clone();
@@ -442,7 +445,7 @@ proptest! {
             let changed = auth_part(&before.image()) != auth_part(&member.state.image());
             prop_assert_eq!(changed, before.auth_hash() != member.state.auth_hash());
             prop_assert_eq!(before.meta().kv_revision != applied.revision,
-                applied.writes.iter().any(|write| matches!(write, Write::Kv(..))));
+                applied.writes.iter().any(|write| matches!(write, StoreWrite::Kv(..))));
         }
     }
 
@@ -478,7 +481,7 @@ proptest! {
         for step in &steps {
             let before = member.state.image().tokens;
             let applied = member.step(step);
-            let (LogStep::Login(user, _, _, limits), Ok(Response::Authenticated(key))) = (step, &applied.result) else {
+            let (LogStep::Login(user, _, _, limits), Ok(ApplyResponse::Authenticated(key))) = (step, &applied.result) else {
                 continue;
             };
             let after = member.state.image().tokens;
@@ -507,7 +510,7 @@ proptest! {
         let grant = Op::RoleGrantPermission("r".into(), Some(permission));
         prop_assume!(member.step(&LogStep::Request(CallerSpec::Internal, grant)).result.is_ok());
         let revoke = Op::RoleRevokePermission("r".into(), range);
-        prop_assert_eq!(member.step(&LogStep::Request(CallerSpec::Internal, revoke)).result, Ok(Response::Done));
+        prop_assert_eq!(member.step(&LogStep::Request(CallerSpec::Internal, revoke)).result, Ok(ApplyResponse::Done));
         let after = member.state.image();
         prop_assert_eq!(&after.roles, &before.roles);
         prop_assert_eq!(&after.users, &before.users);
@@ -539,7 +542,7 @@ proptest! {
             prop_assert_eq!(applied.result, Err(ApplyError::FutureRevision));
             return Ok(());
         }
-        prop_assert_eq!(applied.result, Ok(Response::Done));
+        prop_assert_eq!(applied.result, Ok(ApplyResponse::Done));
         prop_assert_eq!(applied.revision, meta.kv_revision);
         for (revision, before) in all.zip(before) {
             let compacted = Err(ReadError::Refused(ApplyError::Compacted));

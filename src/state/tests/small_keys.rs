@@ -33,7 +33,7 @@ pub(in crate::state) fn raw_ranges() -> Vec<RawRange> {
 
 /// Returns sample keys that are enough to tell any two test ranges apart: no range boundary lies between two
 /// neighbouring samples. They include keys of three bytes, which lie just above the range ends of two bytes.
-pub(in crate::state) fn probes() -> Vec<Bytes> {
+pub(in crate::state) fn sample_keys() -> Vec<Bytes> {
     let mut probes = keys();
     for key in keys() {
         probes.push(Bytes::from([&key[..], &[0]].concat()));

@@ -1,10 +1,10 @@
 //! Authorisation for the v2 API. Users have roles, and roles have key patterns. Anonymous callers get the role `guest`.
 
-use super::V2;
+use super::V2State;
 use super::auth::{GUEST, V2AuthStore};
-use super::command::{Caller, KeyWrite, Method};
+use super::command::{Caller, KeyWrite, V2WriteMethod};
 use super::error::V2Rejection;
-use super::path::Scope;
+use super::path::V2KeyScope;
 use super::record::Role;
 use crate::state::name::{ROOT, RoleName, UserName};
 
@@ -18,7 +18,7 @@ pub(super) enum V2KeyAccess<'a> {
 
 /// The level of access that a caller has to a v2 path.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum AccessLevel {
+pub(super) enum V2AccessLevel {
     /// No access.
     Nothing,
     /// Access only if the path is a directory or does not exist. A pattern such as `/a/*` gives this level for `/a/`:
@@ -29,30 +29,34 @@ pub(super) enum AccessLevel {
 }
 
 impl V2KeyAccess<'_> {
-    pub(super) fn read_level(&self, scope: &Scope) -> AccessLevel {
+    pub(super) fn read_level(&self, scope: &V2KeyScope) -> V2AccessLevel {
         self.highest_level(|role| &role.read, scope)
     }
 
-    pub(super) fn write_level(&self, scope: &Scope) -> AccessLevel {
+    pub(super) fn write_level(&self, scope: &V2KeyScope) -> V2AccessLevel {
         self.highest_level(|role| &role.write, scope)
     }
 
-    fn highest_level(&self, list: fn(&Role) -> &Option<Vec<String>>, scope: &Scope) -> AccessLevel {
+    fn highest_level(
+        &self,
+        list: fn(&Role) -> &Option<Vec<String>>,
+        scope: &V2KeyScope,
+    ) -> V2AccessLevel {
         let V2KeyAccess::Limited(roles) = self else {
-            return AccessLevel::Anything;
+            return V2AccessLevel::Anything;
         };
         let patterns = roles
             .iter()
             .filter_map(|role| list(role).as_ref())
             .flatten();
         let levels = patterns.map(|pattern| pattern_level(pattern, scope));
-        levels.max().unwrap_or(AccessLevel::Nothing)
+        levels.max().unwrap_or(V2AccessLevel::Nothing)
     }
 }
 
 /// Returns the access that one of a role's key patterns gives to the keys in `scope`. A trailing `*` in the pattern
 /// matches any text. Only a pattern with a trailing `*` allows a recursive request.
-fn pattern_level(pattern: &str, scope: &Scope) -> AccessLevel {
+fn pattern_level(pattern: &str, scope: &V2KeyScope) -> V2AccessLevel {
     let path = scope.path.as_bytes();
     let (prefix, has_star) = match pattern.strip_suffix('*') {
         Some(prefix) => (prefix.as_bytes(), true),
@@ -63,13 +67,13 @@ fn pattern_level(pattern: &str, scope: &Scope) -> AccessLevel {
         false => path == prefix,
     };
     if scope.recursive && !has_star {
-        AccessLevel::Nothing
+        V2AccessLevel::Nothing
     } else if is_match {
-        AccessLevel::Anything
+        V2AccessLevel::Anything
     } else if scope.slash && prefix.strip_suffix(b"/") == Some(path) {
-        AccessLevel::Directory
+        V2AccessLevel::Directory
     } else {
-        AccessLevel::Nothing
+        V2AccessLevel::Nothing
     }
 }
 
@@ -135,7 +139,7 @@ pub enum CallerRoles {
     Roles(Vec<RoleName>),
 }
 
-impl V2 {
+impl V2State {
     /// Resolves the caller to its roles.
     ///
     /// # Errors
@@ -156,7 +160,7 @@ impl V2 {
     }
 
     /// Whether the given roles allow reading the v2 keys in `scope`.
-    pub fn lets_read(&self, caller_roles: &CallerRoles, scope: &Scope) -> bool {
+    pub fn lets_read(&self, caller_roles: &CallerRoles, scope: &V2KeyScope) -> bool {
         self.may_read(&self.access_of(caller_roles), scope)
     }
 
@@ -173,11 +177,11 @@ impl V2 {
         V2KeyAccess::Limited(roles.collect())
     }
 
-    pub(super) fn may_read(&self, access: &V2KeyAccess<'_>, scope: &Scope) -> bool {
+    pub(super) fn may_read(&self, access: &V2KeyAccess<'_>, scope: &V2KeyScope) -> bool {
         match access.read_level(scope) {
-            AccessLevel::Nothing => false,
-            AccessLevel::Directory => !self.tree.has_value(&scope.path),
-            AccessLevel::Anything => true,
+            V2AccessLevel::Nothing => false,
+            V2AccessLevel::Directory => !self.tree.has_value(&scope.path),
+            V2AccessLevel::Anything => true,
         }
     }
 
@@ -185,12 +189,12 @@ impl V2 {
     /// directory, but may not write a value at its path.
     pub(super) fn may_write(&self, access: &V2KeyAccess<'_>, write: &KeyWrite) -> bool {
         match access.write_level(&write.scope()) {
-            AccessLevel::Nothing => false,
-            AccessLevel::Directory => {
-                let writes_value = write.method == Method::Put && !write.directory;
+            V2AccessLevel::Nothing => false,
+            V2AccessLevel::Directory => {
+                let writes_value = write.method == V2WriteMethod::Put && !write.directory;
                 !writes_value && !self.tree.has_value(&write.path)
             }
-            AccessLevel::Anything => true,
+            V2AccessLevel::Anything => true,
         }
     }
 }
@@ -200,8 +204,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_trailing_star_matches_more_than_one_key() {
-        use AccessLevel::{Anything, Directory, Nothing};
+    fn v2_key_pattern_is_a_wildcard_only_with_a_trailing_star() {
+        use V2AccessLevel::{Anything, Directory, Nothing};
         for (pattern, name, alone, recursive) in [
             ("/foo", "/foo", Anything, Nothing),
             ("/foo", "/foo/", Anything, Nothing),
@@ -219,8 +223,8 @@ mod tests {
             ("/q/**", "/q/a", Nothing, Nothing),
             ("/f*o", "/foo", Nothing, Nothing),
         ] {
-            let found =
-                [false, true].map(|all| pattern_level(pattern, &Scope::new(name, all).unwrap()));
+            let found = [false, true]
+                .map(|all| pattern_level(pattern, &V2KeyScope::new(name, all).unwrap()));
             assert_eq!(found, [alone, recursive], "{pattern} for {name}");
         }
     }

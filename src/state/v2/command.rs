@@ -1,7 +1,7 @@
 //! Commands of the v2 API and their callers.
 
-use super::path::{Path, Scope};
-use super::record::{Action, Role};
+use super::path::{Path, V2KeyScope};
+use super::record::{Role, V2EventAction};
 use crate::state::name::{RoleName, UserName};
 use crate::state::password::PasswordHash;
 use bytes::Bytes;
@@ -58,7 +58,7 @@ pub enum Op {
 
 /// The HTTP method of a v2 write.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Method {
+pub enum V2WriteMethod {
     /// Writes the key or directory at the given path.
     #[default]
     Put,
@@ -72,10 +72,10 @@ pub enum Method {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KeyWrite {
     /// HTTP method of the request.
-    pub method: Method,
+    pub method: V2WriteMethod,
     /// Path of the key or directory.
     pub path: Path,
-    /// Whether the requested path has a trailing slash ([`Scope::slash`]).
+    /// Whether the requested path has a trailing slash ([`V2KeyScope::slash`]).
     pub slash: bool,
     /// The new value.
     pub value: Bytes,
@@ -88,12 +88,12 @@ pub struct KeyWrite {
     /// Whether to update only the expiry time, keeping the value and not notifying watchers.
     pub refresh: bool,
     /// Preconditions of the write.
-    pub conditions: Conditions,
+    pub conditions: V2WriteConditions,
 }
 
 impl KeyWrite {
     /// Creates a write with an empty value and no options or conditions.
-    pub fn new(method: Method, path: Path) -> KeyWrite {
+    pub fn new(method: V2WriteMethod, path: Path) -> KeyWrite {
         KeyWrite {
             method,
             path,
@@ -103,13 +103,13 @@ impl KeyWrite {
             recursive: false,
             expires: None,
             refresh: false,
-            conditions: Conditions::default(),
+            conditions: V2WriteConditions::default(),
         }
     }
 
     /// Returns the keys that the write affects.
-    pub fn scope(&self) -> Scope {
-        Scope {
+    pub fn scope(&self) -> V2KeyScope {
+        V2KeyScope {
             path: self.path.clone(),
             slash: self.slash,
             recursive: self.recursive,
@@ -117,22 +117,22 @@ impl KeyWrite {
     }
 
     /// Returns the v2 action that this write performs if it succeeds.
-    pub fn action(&self) -> Action {
+    pub fn action(&self) -> V2EventAction {
         let compares = self.conditions.has_comparison();
         match (self.method, self.conditions.exists) {
-            (Method::Post, _) | (Method::Put, Some(false)) => Action::Create,
-            (Method::Put, _) if compares => Action::CompareAndSwap,
-            (Method::Put, Some(true)) => Action::Update,
-            (Method::Put, None) => Action::Set,
-            (Method::Delete, _) if compares => Action::CompareAndDelete,
-            (Method::Delete, _) => Action::Delete,
+            (V2WriteMethod::Post, _) | (V2WriteMethod::Put, Some(false)) => V2EventAction::Create,
+            (V2WriteMethod::Put, _) if compares => V2EventAction::CompareAndSwap,
+            (V2WriteMethod::Put, Some(true)) => V2EventAction::Update,
+            (V2WriteMethod::Put, None) => V2EventAction::Set,
+            (V2WriteMethod::Delete, _) if compares => V2EventAction::CompareAndDelete,
+            (V2WriteMethod::Delete, _) => V2EventAction::Delete,
         }
     }
 }
 
 /// Preconditions of a v2 write.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Conditions {
+pub struct V2WriteConditions {
     /// Whether the key or directory must already exist (`prevExist`); `None` allows either.
     pub exists: Option<bool>,
     /// Required current value (`prevValue`); empty allows any.
@@ -141,7 +141,7 @@ pub struct Conditions {
     pub index: u64,
 }
 
-impl Conditions {
+impl V2WriteConditions {
     /// Whether the conditions include a required previous value (`prevValue`) or index (`prevIndex`).
     fn has_comparison(&self) -> bool {
         !self.value.is_empty() || self.index != 0

@@ -1,14 +1,16 @@
 //! Adds the stored rows of the v2 state to the hash that members compare to detect divergence. Every value is
 //! length-prefixed or of fixed size.
 
-use super::record::{Action, Content, Event, Meta, Node, Role, Row, User};
-use crate::state::digest::Fingerprint;
+use super::record::{
+    Role, User, V2EventAction, V2KeyEvent, V2NodeContent, V2Row, V2StateMeta, V2TreeNode,
+};
+use crate::state::digest::StateHasher;
 
-impl Fingerprint {
+impl StateHasher {
     /// Adds one stored row of the v2 state to the hash.
-    pub(in crate::state) fn v2_row(&mut self, row: &Row) {
+    pub(in crate::state) fn v2_row(&mut self, row: &V2Row) {
         match row {
-            Row::Meta(Meta {
+            V2Row::Meta(V2StateMeta {
                 index,
                 auth_enabled,
                 told_from,
@@ -18,22 +20,22 @@ impl Fingerprint {
                 self.flag(*auth_enabled);
                 self.number(*told_from);
             }
-            Row::Node(path, node) => {
+            V2Row::Node(path, node) => {
                 self.tag(1);
                 self.bytes(path.as_bytes());
                 self.optional(node.as_ref(), Self::v2_node);
             }
-            Row::User(name, user) => {
+            V2Row::User(name, user) => {
                 self.tag(2);
                 self.text(name.as_str());
                 self.optional(user.as_ref(), Self::v2_user);
             }
-            Row::Role(name, role) => {
+            V2Row::Role(name, role) => {
                 self.tag(3);
                 self.text(name.as_str());
                 self.optional(role.as_ref(), Self::v2_role);
             }
-            Row::Event(index, event) => {
+            V2Row::Event(index, event) => {
                 self.tag(4);
                 self.number(*index);
                 self.optional(event.as_ref(), Self::v2_event);
@@ -41,10 +43,10 @@ impl Fingerprint {
         }
     }
 
-    fn v2_node(&mut self, node: &Node) {
+    fn v2_node(&mut self, node: &V2TreeNode) {
         match &node.content {
-            Content::Directory => self.tag(0),
-            Content::Value(value) => {
+            V2NodeContent::Directory => self.tag(0),
+            V2NodeContent::Value(value) => {
                 self.tag(1);
                 self.bytes(value);
             }
@@ -73,15 +75,15 @@ impl Fingerprint {
         }
     }
 
-    fn v2_event(&mut self, event: &Event) {
+    fn v2_event(&mut self, event: &V2KeyEvent) {
         self.tag(match event.action {
-            Action::Set => 0,
-            Action::Create => 1,
-            Action::Update => 2,
-            Action::CompareAndSwap => 3,
-            Action::Delete => 4,
-            Action::CompareAndDelete => 5,
-            Action::Expire => 6,
+            V2EventAction::Set => 0,
+            V2EventAction::Create => 1,
+            V2EventAction::Update => 2,
+            V2EventAction::CompareAndSwap => 3,
+            V2EventAction::Delete => 4,
+            V2EventAction::CompareAndDelete => 5,
+            V2EventAction::Expire => 6,
         });
         self.bytes(event.path.as_bytes());
         self.v2_node(&event.node);

@@ -1,8 +1,8 @@
 //! Recent v2 events, kept for watchers that start at an earlier index. Events are added and evicted only while log
 //! entries are applied, so all members have the same history.
 
-use super::path::Scope;
-use super::record::{Event, Meta, Row};
+use super::path::V2KeyScope;
+use super::record::{V2KeyEvent, V2Row, V2StateMeta};
 use imbl::OrdMap;
 use std::collections::BTreeMap;
 
@@ -15,26 +15,31 @@ const BYTES_MAX: usize = 64 << 20;
 
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct EventHistory {
-    events: OrdMap<u64, Event>,
+    events: OrdMap<u64, V2KeyEvent>,
     /// Total size of the values in `events`.
     bytes: usize,
 }
 
 impl EventHistory {
-    pub(super) fn restore(events: BTreeMap<u64, Event>) -> EventHistory {
+    pub(super) fn restore(events: BTreeMap<u64, V2KeyEvent>) -> EventHistory {
         let bytes = events.values().map(bytes).sum();
         let events = events.into_iter().collect();
         EventHistory { events, bytes }
     }
 
-    pub(super) fn events(&self) -> BTreeMap<u64, Event> {
+    pub(super) fn events(&self) -> BTreeMap<u64, V2KeyEvent> {
         self.events.clone().into_iter().collect()
     }
 
     /// Appends the newest event, and evicts the oldest ones while the history exceeds its limits.
-    pub(super) fn append(&mut self, meta: &mut Meta, event: Event, rows: &mut Vec<Row>) {
+    pub(super) fn append(
+        &mut self,
+        meta: &mut V2StateMeta,
+        event: V2KeyEvent,
+        rows: &mut Vec<V2Row>,
+    ) {
         self.bytes += bytes(&event);
-        rows.push(Row::Event(meta.index, Some(event.clone())));
+        rows.push(V2Row::Event(meta.index, Some(event.clone())));
         self.events.insert(meta.index, event);
         while self.events.len() > EVENTS_MAX || (self.bytes > BYTES_MAX && self.events.len() > 1) {
             let (index, _) = self
@@ -47,7 +52,7 @@ impl EventHistory {
                 .remove(&index)
                 .expect("the oldest event was just looked up");
             self.bytes -= bytes(&evicted);
-            rows.push(Row::Event(index, None));
+            rows.push(V2Row::Event(index, None));
             meta.told_from = index + 1;
         }
     }
@@ -55,9 +60,9 @@ impl EventHistory {
     /// Returns the events with a v2 index of `index` or higher that a watch on `scope` should receive.
     pub(super) fn events_for<'a>(
         &'a self,
-        scope: &Scope,
+        scope: &V2KeyScope,
         index: u64,
-    ) -> impl Iterator<Item = (u64, &'a Event)> {
+    ) -> impl Iterator<Item = (u64, &'a V2KeyEvent)> {
         let events = self.events.range(index..);
         let found = events.filter(|(_, event)| matches_watch(event, scope));
         found.map(|(index, event)| (*index, event))
@@ -67,8 +72,8 @@ impl EventHistory {
 /// Whether a watch on `scope` should receive `event`. A watch receives changes of the watched path itself and the
 /// removal of any directory above it. A recursive watch also receives changes of descendants, except hidden ones (names
 /// that start with `_`).
-fn matches_watch(event: &Event, scope: &Scope) -> bool {
-    let Scope {
+fn matches_watch(event: &V2KeyEvent, scope: &V2KeyScope) -> bool {
+    let V2KeyScope {
         path, recursive, ..
     } = scope;
     let removes_ancestor =
@@ -78,7 +83,7 @@ fn matches_watch(event: &Event, scope: &Scope) -> bool {
         || removes_ancestor()
 }
 
-fn bytes(event: &Event) -> usize {
+fn bytes(event: &V2KeyEvent) -> usize {
     let previous = event.previous.as_ref().map_or(0, |node| node.value().len());
     previous + event.node.value().len()
 }

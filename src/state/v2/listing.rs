@@ -1,11 +1,11 @@
 //! Reads and watches of the v2 API, filtered by the caller's permissions.
 
-use super::V2;
-use super::access::{AccessLevel, V2KeyAccess};
+use super::V2State;
+use super::access::{V2AccessLevel, V2KeyAccess};
 use super::command::Caller;
 use super::error::{KeyErrorKind, V2Rejection};
-use super::path::{Path, Scope};
-use super::record::{Event, Node};
+use super::path::{Path, V2KeyScope};
+use super::record::{V2KeyEvent, V2TreeNode};
 
 /// Result of a v2 read: a key, or a directory with its descendants to the requested depth.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -13,19 +13,19 @@ pub struct NodeListing {
     /// Path of the node.
     pub path: Path,
     /// The key or directory at `path`.
-    pub node: Node,
+    pub node: V2TreeNode,
     /// Direct children of the node, sorted by path.
     pub nodes: Vec<NodeListing>,
 }
 
-impl V2 {
+impl V2State {
     /// Reads a v2 key or directory. For a directory, the result includes its children, or all descendants if `scope` is
     /// recursive. It omits those that are hidden (names that start with `_`) and those that the caller may not read.
     ///
     /// # Errors
     /// Returns [`V2Rejection::Denied`] if the caller may not read `scope`, [`V2Rejection::Again`] if its password must be
     /// verified again, and [`V2Rejection::Key`] if the path cannot be resolved.
-    pub fn read(&self, caller: &Caller, scope: &Scope) -> Result<NodeListing, V2Rejection> {
+    pub fn read(&self, caller: &Caller, scope: &V2KeyScope) -> Result<NodeListing, V2Rejection> {
         let access = self.auth.access(caller)?;
         if !self.may_read(&access, scope) {
             return Err(V2Rejection::Denied);
@@ -47,12 +47,12 @@ impl V2 {
     /// Lists the children of `path` that are not hidden and that `access` allows reading. The recursion is bounded by
     /// the maximum path depth.
     fn listing(&self, path: &Path, recursive: bool, access: &V2KeyAccess<'_>) -> Vec<NodeListing> {
-        let is_visible = |(path, node): &(&Path, &Node)| {
-            let scope = Scope {
+        let is_visible = |(path, node): &(&Path, &V2TreeNode)| {
+            let scope = V2KeyScope {
                 slash: node.is_directory(),
-                ..Scope::one((*path).clone())
+                ..V2KeyScope::one((*path).clone())
             };
-            !path.is_hidden() && access.read_level(&scope) != AccessLevel::Nothing
+            !path.is_hidden() && access.read_level(&scope) != V2AccessLevel::Nothing
         };
         let children = self.tree.children(path).filter(is_visible);
         let children = children.map(|(path, node)| NodeListing {
@@ -66,15 +66,15 @@ impl V2 {
         children.collect()
     }
 
-    /// Checks that the caller may start a watch on `scope`. [`V2::next_event`] later checks the permission again for
+    /// Checks that the caller may start a watch on `scope`. [`V2State::next_event`] later checks the permission again for
     /// each event.
     ///
     /// # Errors
     /// Returns [`V2Rejection::Denied`] if the caller may not read `scope`, and [`V2Rejection::Again`] if its password must be
     /// verified again.
-    pub fn check_watch(&self, caller: &Caller, scope: &Scope) -> Result<(), V2Rejection> {
+    pub fn check_watch(&self, caller: &Caller, scope: &V2KeyScope) -> Result<(), V2Rejection> {
         let level = self.auth.access(caller)?.read_level(scope);
-        let can_read = level != AccessLevel::Nothing;
+        let can_read = level != V2AccessLevel::Nothing;
         can_read.then_some(()).ok_or(V2Rejection::Denied)
     }
 
@@ -86,16 +86,17 @@ impl V2 {
     pub fn next_event(
         &self,
         caller: &Caller,
-        scope: &Scope,
+        scope: &V2KeyScope,
         index: u64,
-    ) -> Result<Option<(u64, &Event)>, V2Rejection> {
+    ) -> Result<Option<(u64, &V2KeyEvent)>, V2Rejection> {
         self.check_watch(caller, scope)?;
         let from = self.meta.told_from;
         if index < from {
             let cause = format!("the requested history has been cleared [{from}/{index}]");
             return Err(self.error(KeyErrorKind::Cleared, cause).into());
         }
-        let has_full_access = self.auth.access(caller)?.read_level(scope) == AccessLevel::Anything;
+        let has_full_access =
+            self.auth.access(caller)?.read_level(scope) == V2AccessLevel::Anything;
         let mut events = self.history.events_for(scope, index);
         Ok(events
             .find(|(_, event)| has_full_access || event.path != scope.path || !event.has_value()))

@@ -2,7 +2,7 @@
 //! the v3 data.
 //!
 //! In etcd, the member that receives a request authorises it against its local users and roles, and the log entry has
-//! no caller. Here, [`V2::apply`] authorises a request when its log entry is applied, like the rest of
+//! no caller. Here, [`V2State::apply`] authorises a request when its log entry is applied, like the rest of
 //! [`crate::state`]. With `--v2-auth=receiver`, log entries carry [`Caller::Decided`], which skips that check and gives
 //! etcd's behaviour.
 
@@ -27,7 +27,7 @@ pub use auth::{AuthChangePlan, AuthChangeResponse};
 pub use command::*;
 pub use error::*;
 pub use listing::NodeListing;
-pub use path::{Path, Scope};
+pub use path::{Path, V2KeyScope};
 pub use record::*;
 
 use auth::V2AuthStore;
@@ -38,10 +38,10 @@ pub use crate::deprecated::state_v2::*;
 
 /// Replicated state of the v2 API at one log index.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct V2 {
+pub struct V2State {
     /// The v2 metadata in its stored form. It includes whether auth is enabled, but permission checks read that flag
     /// from [`V2AuthStore`].
-    meta: Meta,
+    meta: V2StateMeta,
     tree: NodeTree,
     auth: V2AuthStore,
     history: EventHistory,
@@ -52,24 +52,24 @@ pub struct V2 {
 pub enum V2Response {
     /// Response to [`Op::Write`]: the resulting event, and whether the caller is permitted to see the key's previous
     /// value in it.
-    Written(Event, bool),
+    Written(V2KeyEvent, bool),
     /// Response to [`Op::Change`], a change of v2 users, roles or the auth flag.
     Changed(AuthChangeResponse),
     /// Response to any command that returns no data.
     Done,
 }
 
-impl V2 {
+impl V2State {
     /// Builds the v2 state from its stored form.
-    pub(in crate::state) fn restore(image: Image) -> V2 {
-        let Image {
+    pub(in crate::state) fn restore(image: V2StateImage) -> V2State {
+        let V2StateImage {
             meta,
             nodes,
             users,
             roles,
             events,
         } = image;
-        V2 {
+        V2State {
             meta,
             tree: NodeTree::restore(nodes),
             auth: V2AuthStore {
@@ -82,8 +82,8 @@ impl V2 {
     }
 
     /// Returns the v2 state in its stored form.
-    pub(in crate::state) fn image(&self) -> Image {
-        Image {
+    pub(in crate::state) fn image(&self) -> V2StateImage {
+        V2StateImage {
             meta: self.meta,
             nodes: self.tree.nodes(),
             users: self.auth.users.clone().into_iter().collect(),
@@ -100,7 +100,7 @@ impl V2 {
     pub(in crate::state) fn apply(
         &mut self,
         command: Command,
-        rows: &mut Vec<Row>,
+        rows: &mut Vec<V2Row>,
     ) -> Result<V2Response, V2Rejection> {
         let Command { caller, op } = command;
         let before = self.meta;
@@ -123,7 +123,7 @@ impl V2 {
             }
         };
         if self.meta != before {
-            rows.push(Row::Meta(self.meta));
+            rows.push(V2Row::Meta(self.meta));
         }
         Ok(result)
     }
@@ -132,13 +132,13 @@ impl V2 {
         &mut self,
         caller: &Caller,
         write: &KeyWrite,
-        rows: &mut Vec<Row>,
+        rows: &mut Vec<V2Row>,
     ) -> Result<V2Response, V2Rejection> {
         let access = self.auth.access(caller)?;
         if !self.may_write(&access, write) {
             return Err(V2Rejection::Denied);
         }
-        let scope = Scope {
+        let scope = V2KeyScope {
             recursive: false,
             ..write.scope()
         };

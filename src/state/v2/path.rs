@@ -1,5 +1,5 @@
 //! Canonical paths of v2 keys and directories. Each has exactly one path, so permissions are checked on the same name
-//! under which it is stored. A trailing slash is not part of the path; [`Scope`] records it.
+//! under which it is stored. A trailing slash is not part of the path; [`V2KeyScope`] records it.
 
 use std::fmt;
 use std::sync::Arc;
@@ -15,7 +15,7 @@ pub struct Path(Arc<[u8]>);
 
 /// The keys that a v2 request addresses: one path, and optionally everything below it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Scope {
+pub struct V2KeyScope {
     /// Path of the key or directory.
     pub path: Path,
     /// Whether the path had a trailing slash. `/a/` addresses the directory `/a`, but not a key of that name.
@@ -128,11 +128,11 @@ impl fmt::Display for Path {
     }
 }
 
-impl Scope {
+impl V2KeyScope {
     /// Creates a scope from the path of a request. Returns `None` if [`Path::new`] rejects the path.
-    pub fn new(name: impl AsRef<[u8]>, recursive: bool) -> Option<Scope> {
+    pub fn new(name: impl AsRef<[u8]>, recursive: bool) -> Option<V2KeyScope> {
         let name = name.as_ref();
-        Some(Scope {
+        Some(V2KeyScope {
             path: Path::new(name)?,
             slash: name.ends_with(b"/"),
             recursive,
@@ -140,8 +140,8 @@ impl Scope {
     }
 
     /// Creates a non-recursive scope for one key or directory.
-    pub fn one(path: Path) -> Scope {
-        Scope {
+    pub fn one(path: Path) -> V2KeyScope {
+        V2KeyScope {
             path,
             slash: false,
             recursive: false,
@@ -180,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn ancestors_are_listed_from_the_top_down() {
+    fn path_ancestors_are_listed_from_the_top_down() {
         let ancestors = |text: &str| -> Vec<String> {
             let path = Path::new(text).unwrap();
             path.ancestors_and_self()

@@ -1,4 +1,4 @@
-//! The row types in which the v2 state is stored, and [`Image`], the complete stored v2 state.
+//! The row types in which the v2 state is stored, and [`V2StateImage`], the complete stored v2 state.
 
 use super::path::Path;
 use crate::state::name::{RoleName, UserName};
@@ -8,9 +8,9 @@ use std::collections::BTreeMap;
 
 /// A key or a directory in the v2 tree.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Node {
+pub struct V2TreeNode {
     /// The node's value if it is a key, or `Directory` if it is a directory.
-    pub content: Content,
+    pub content: V2NodeContent,
     /// The v2 index (change sequence number) at which the key or directory was created.
     pub created: u64,
     /// The v2 index (change sequence number) at which the content of the key or directory last changed.
@@ -21,24 +21,24 @@ pub struct Node {
 
 /// The content of a node in the v2 tree: either a key's value or a directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Content {
+pub enum V2NodeContent {
     /// A key with this value.
     Value(Bytes),
     /// A directory, which contains other nodes.
     Directory,
 }
 
-impl Node {
+impl V2TreeNode {
     /// Whether the node is a directory.
     pub fn is_directory(&self) -> bool {
-        self.content == Content::Directory
+        self.content == V2NodeContent::Directory
     }
 
     /// Returns the value of the node, which is empty for a directory.
     pub fn value(&self) -> Bytes {
         match &self.content {
-            Content::Value(value) => value.clone(),
-            Content::Directory => Bytes::new(),
+            V2NodeContent::Value(value) => value.clone(),
+            V2NodeContent::Directory => Bytes::new(),
         }
     }
 }
@@ -50,7 +50,7 @@ pub fn text(value: &Bytes) -> String {
 
 /// The kind of change that a v2 event reports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Action {
+pub enum V2EventAction {
     /// A key or directory was written unconditionally, whether or not a key existed at its path.
     Set,
     /// A key or directory was created at a path that was unused.
@@ -67,30 +67,30 @@ pub enum Action {
     Expire,
 }
 
-impl Action {
+impl V2EventAction {
     /// Whether the action removes the key or directory.
     pub fn is_removal(self) -> bool {
         matches!(
             self,
-            Action::Delete | Action::CompareAndDelete | Action::Expire
+            V2EventAction::Delete | V2EventAction::CompareAndDelete | V2EventAction::Expire
         )
     }
 }
 
 /// A change to a v2 key or directory, as reported to the client that made it and to watchers.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Event {
+pub struct V2KeyEvent {
     /// Kind of change.
-    pub action: Action,
+    pub action: V2EventAction,
     /// Path of the changed node.
     pub path: Path,
     /// The node after the change. A removed node has an empty value.
-    pub node: Node,
+    pub node: V2TreeNode,
     /// The node before the change, if it existed.
-    pub previous: Option<Node>,
+    pub previous: Option<V2TreeNode>,
 }
 
-impl Event {
+impl V2KeyEvent {
     /// Whether the event concerns a key, as opposed to only a directory, before or after the change.
     pub(super) fn has_value(&self) -> bool {
         let mut nodes = [Some(&self.node), self.previous.as_ref()].into_iter();
@@ -124,7 +124,7 @@ pub struct Role {
 
 /// Fixed-size metadata of the v2 state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Meta {
+pub struct V2StateMeta {
     /// The v2 index: the sequence number of the last change.
     pub index: u64,
     /// Whether v2 auth is enabled.
@@ -136,9 +136,9 @@ pub struct Meta {
 
 /// Metadata before the first change. The v2 index starts at 3 to match a new single-member etcd cluster, which makes
 /// three internal changes at startup.
-impl Default for Meta {
-    fn default() -> Meta {
-        Meta {
+impl Default for V2StateMeta {
+    fn default() -> V2StateMeta {
+        V2StateMeta {
             index: 3,
             auth_enabled: false,
             told_from: 0,
@@ -148,43 +148,43 @@ impl Default for Meta {
 
 /// A write to one database row of the v2 state. It holds the row's new contents, or `None` if the row is deleted.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Row {
+pub enum V2Row {
     /// The v2 metadata.
-    Meta(Meta),
+    Meta(V2StateMeta),
     /// A key or directory, by path.
-    Node(Path, Option<Node>),
+    Node(Path, Option<V2TreeNode>),
     /// A user, by name.
     User(UserName, Option<User>),
     /// A role, by name.
     Role(RoleName, Option<Role>),
     /// An event of the history, by index.
-    Event(u64, Option<Event>),
+    Event(u64, Option<V2KeyEvent>),
 }
 
 /// The complete v2 state in its stored form.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Image {
+pub struct V2StateImage {
     /// The v2 index and other metadata.
-    pub meta: Meta,
+    pub meta: V2StateMeta,
     /// All nodes except the root, by path.
-    pub nodes: BTreeMap<Path, Node>,
+    pub nodes: BTreeMap<Path, V2TreeNode>,
     /// Users by name.
     pub users: BTreeMap<UserName, User>,
     /// Roles by name.
     pub roles: BTreeMap<RoleName, Role>,
     /// The event history, by index.
-    pub events: BTreeMap<u64, Event>,
+    pub events: BTreeMap<u64, V2KeyEvent>,
 }
 
-impl Image {
+impl V2StateImage {
     /// Applies one row write to this stored state: inserts, replaces or deletes the row.
-    pub fn put(&mut self, row: Row) {
+    pub fn put(&mut self, row: V2Row) {
         match row {
-            Row::Meta(meta) => self.meta = meta,
-            Row::Node(path, node) => insert_or_remove(&mut self.nodes, path, node),
-            Row::User(name, user) => insert_or_remove(&mut self.users, name, user),
-            Row::Role(name, role) => insert_or_remove(&mut self.roles, name, role),
-            Row::Event(index, event) => insert_or_remove(&mut self.events, index, event),
+            V2Row::Meta(meta) => self.meta = meta,
+            V2Row::Node(path, node) => insert_or_remove(&mut self.nodes, path, node),
+            V2Row::User(name, user) => insert_or_remove(&mut self.users, name, user),
+            V2Row::Role(name, role) => insert_or_remove(&mut self.roles, name, role),
+            V2Row::Event(index, event) => insert_or_remove(&mut self.events, index, event),
         }
     }
 }

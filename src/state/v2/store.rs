@@ -1,17 +1,17 @@
 //! Writes of v2 users, roles and the auth flag, and the admin queries that read them.
 
-use super::V2;
+use super::V2State;
 use super::auth::{AuthChangePlan, root_role};
 use super::command::{AuthChange, AuthWrite, Caller, RecordChange, UserWrite};
 use super::error::{AuthError, V2Rejection};
-use super::record::{Role, Row, User};
+use super::record::{Role, User, V2Row};
 use crate::state::name::{ROOT, RoleName, UserName};
 use crate::state::password::PasswordHash;
 
 /// A v2 user's name, with the name and key patterns of each of the user's roles that exists.
 pub(super) type UserWithRoles = (UserName, Vec<(RoleName, Role)>);
 
-impl V2 {
+impl V2State {
     /// Applies the writes of an auth change. Each write increments the v2 index.
     ///
     /// # Errors
@@ -20,7 +20,7 @@ impl V2 {
     pub(super) fn apply_auth_writes(
         &mut self,
         writes: Vec<AuthWrite>,
-        rows: &mut Vec<Row>,
+        rows: &mut Vec<V2Row>,
     ) -> Result<(), AuthError> {
         writes
             .iter()
@@ -34,20 +34,20 @@ impl V2 {
                 }
                 AuthWrite::User(name, RecordChange::Delete) => {
                     self.auth.users.remove(&name);
-                    rows.push(Row::User(name, None));
+                    rows.push(V2Row::User(name, None));
                 }
                 AuthWrite::User(name, RecordChange::Create(user) | RecordChange::Update(user)) => {
                     let user = self.user_record(&name, user);
                     self.auth.users.insert(name.clone(), user.clone());
-                    rows.push(Row::User(name, Some(user)));
+                    rows.push(V2Row::User(name, Some(user)));
                 }
                 AuthWrite::Role(name, RecordChange::Delete) => {
                     self.auth.roles.remove(&name);
-                    rows.push(Row::Role(name, None));
+                    rows.push(V2Row::Role(name, None));
                 }
                 AuthWrite::Role(name, RecordChange::Create(role) | RecordChange::Update(role)) => {
                     self.auth.roles.insert(name.clone(), role.clone());
-                    rows.push(Row::Role(name, Some(role)));
+                    rows.push(V2Row::Role(name, Some(role)));
                 }
             }
         }

@@ -6,23 +6,23 @@ use crate::state::name::{RoleName, UserName};
 
 /// Test fixture: a v2 state machine, together with the database rows that a store would hold for it.
 struct V2Fixture {
-    state: V2,
-    stored: Image,
+    state: V2State,
+    stored: V2StateImage,
 }
 
 /// Starts at index 0, so that the first change has index 1.
 impl Default for V2Fixture {
     fn default() -> V2Fixture {
-        let meta = Meta {
+        let meta = V2StateMeta {
             index: 0,
-            ..Meta::default()
+            ..V2StateMeta::default()
         };
-        let stored = Image {
+        let stored = V2StateImage {
             meta,
-            ..Image::default()
+            ..V2StateImage::default()
         };
         V2Fixture {
-            state: V2::restore(stored.clone()),
+            state: V2State::restore(stored.clone()),
             stored,
         }
     }
@@ -42,7 +42,7 @@ impl V2Fixture {
             self.state.image(),
             "the stored rows must match the state"
         );
-        assert_eq!(V2::restore(self.stored.clone()), self.state);
+        assert_eq!(V2State::restore(self.stored.clone()), self.state);
         result
     }
 
@@ -84,8 +84,8 @@ impl V2Fixture {
         keys: &str,
         recursive: bool,
         index: u64,
-    ) -> Result<Option<(u64, &Event)>, V2Rejection> {
-        let scope = Scope::new(keys, recursive).unwrap();
+    ) -> Result<Option<(u64, &V2KeyEvent)>, V2Rejection> {
+        let scope = V2KeyScope::new(keys, recursive).unwrap();
         self.state.next_event(caller, &scope, index)
     }
 
@@ -112,15 +112,15 @@ fn path(text: &str) -> Path {
 fn put(key: &str, value: &'static str) -> KeyWrite {
     KeyWrite {
         value: value.into(),
-        ..KeyWrite::new(Method::Put, path(key))
+        ..KeyWrite::new(V2WriteMethod::Put, path(key))
     }
 }
 
-fn format_event(event: &Event) -> String {
-    let node = |node: &Node| {
+fn format_event(event: &V2KeyEvent) -> String {
+    let node = |node: &V2TreeNode| {
         let value = match &node.content {
-            Content::Directory => "dir".to_owned(),
-            Content::Value(value) => format!("{:?}", text(value)),
+            V2NodeContent::Directory => "dir".to_owned(),
+            V2NodeContent::Value(value) => format!("{:?}", text(value)),
         };
         format!("{value}@{}/{}", node.modified, node.created)
     };
@@ -134,10 +134,10 @@ fn format_event(event: &Event) -> String {
 }
 
 #[test]
-fn key_writes_give_the_same_results_as_etcd() {
+fn v2_key_writes_give_the_same_results_as_etcd() {
     let mut fixture = V2Fixture::default();
     let when = |write: KeyWrite, exists, value: &'static str, index| KeyWrite {
-        conditions: Conditions {
+        conditions: V2WriteConditions {
             exists,
             value: value.into(),
             index,
@@ -146,9 +146,9 @@ fn key_writes_give_the_same_results_as_etcd() {
     };
     let delete = |key, recursive| KeyWrite {
         recursive,
-        ..KeyWrite::new(Method::Delete, path(key))
+        ..KeyWrite::new(V2WriteMethod::Delete, path(key))
     };
-    let post = |key| KeyWrite::new(Method::Post, path(key));
+    let post = |key| KeyWrite::new(V2WriteMethod::Post, path(key));
     for (write, expected) in [
         (put("/a", "1"), r#"Set /a - → "1"@1/1"#),
         (put("/a", "2"), r#"Set /a "1"@1/1 → "2"@2/2"#),
@@ -194,7 +194,7 @@ fn non_recursive_directory_delete_requires_an_empty_directory() {
     fixture.write(put("/d/e", "1"));
     let delete = |key| KeyWrite {
         directory: true,
-        ..KeyWrite::new(Method::Delete, path(key))
+        ..KeyWrite::new(V2WriteMethod::Delete, path(key))
     };
     assert_eq!(fixture.write(delete("/d")), "NotEmpty: /d");
     fixture.write(delete("/d/e"));
@@ -202,7 +202,7 @@ fn non_recursive_directory_delete_requires_an_empty_directory() {
 }
 
 #[test]
-fn nodes_expire_in_time_order_together_with_their_descendants() {
+fn v2_keys_and_directories_expire_in_time_order_with_their_descendants() {
     let mut fixture = V2Fixture::default();
     let until = |write, expiry| KeyWrite {
         expires: Some(expiry),
@@ -232,13 +232,13 @@ fn nodes_expire_in_time_order_together_with_their_descendants() {
     let (at, event) = next_event("/a/x");
     assert_eq!(
         (at, event.action, &event.path),
-        (7, Action::Expire, &path("/a"))
+        (7, V2EventAction::Expire, &path("/a"))
     );
     assert_eq!(next_event("/b").0, 8);
 }
 
 #[test]
-fn event_history_keeps_the_last_1000_events() {
+fn v2_event_history_keeps_the_last_1000_events() {
     let mut fixture = V2Fixture::default();
     for _ in 0..1002 {
         let (caller, op) = (Caller::Guest, Op::Write(put("/a", "v")));
@@ -261,11 +261,11 @@ fn event_history_keeps_the_last_1000_events() {
     assert_eq!(event(3).unwrap().unwrap().0, 3);
     assert_eq!(event(1003), Ok(None));
     assert_eq!(fixture.stored.events.len(), 1000);
-    assert_eq!(V2::restore(fixture.stored.clone()), fixture.state);
+    assert_eq!(V2State::restore(fixture.stored.clone()), fixture.state);
 }
 
 #[test]
-fn recursive_watch_on_an_ancestor_skips_hidden_keys() {
+fn recursive_v2_watch_skips_hidden_underscore_keys() {
     let mut fixture = V2Fixture::default();
     fixture.write(put("/a/_b/c", "1"));
     let event = |watched, recursive| {
@@ -279,7 +279,7 @@ fn recursive_watch_on_an_ancestor_skips_hidden_keys() {
 }
 
 #[test]
-fn permissions_are_checked_at_the_entrys_log_position() {
+fn v2_permissions_are_checked_when_the_log_entry_is_applied() {
     let mut fixture = V2Fixture::default();
     let alice = fixture.user("alice", &["/a*"], &["/a*"]);
     let bob = fixture.user("bob", &[], &["/a"]);
@@ -326,7 +326,7 @@ fn permissions_are_checked_at_the_entrys_log_position() {
 }
 
 #[test]
-fn listing_shows_only_children_that_the_caller_may_read() {
+fn v2_directory_listing_shows_only_children_that_the_caller_may_read() {
     let mut fixture = V2Fixture::default();
     for key in ["/d/a", "/d/b", "/d/_c", "/d/e/f"] {
         fixture.write(put(key, "v"));
@@ -339,7 +339,7 @@ fn listing_shows_only_children_that_the_caller_may_read() {
         .unwrap();
     fixture.change(AuthChange::Enable).unwrap();
     let read = |caller: &Caller, recursive| {
-        let scope = Scope::new("/d", recursive).unwrap();
+        let scope = V2KeyScope::new("/d", recursive).unwrap();
         let shown = fixture.state.read(caller, &scope)?;
         let names = shown.nodes.iter().map(|node| node.path.to_string());
         Ok::<_, V2Rejection>(names.collect::<Vec<_>>())
@@ -368,12 +368,12 @@ fn trailing_slash_gives_access_to_a_directory_but_not_to_a_key() {
     let slash = |method, directory| KeyWrite {
         slash: true,
         directory,
-        recursive: method == Method::Delete,
+        recursive: method == V2WriteMethod::Delete,
         value: "mine".into(),
         ..KeyWrite::new(method, path("/d"))
     };
     let read = |fixture: &V2Fixture, keys: &str, recursive| {
-        let scope = Scope::new(keys, recursive).unwrap();
+        let scope = V2KeyScope::new(keys, recursive).unwrap();
         fixture.state.read(&alice, &scope).map(drop)
     };
     for recursive in [false, true] {
@@ -385,14 +385,23 @@ fn trailing_slash_gives_access_to_a_directory_but_not_to_a_key() {
         let result = fixture.apply(alice.clone(), Op::Write(write));
         result.map(drop)
     };
-    assert_eq!(write(&mut fixture, slash(Method::Post, false)), Ok(()));
     assert_eq!(
-        write(&mut fixture, slash(Method::Put, false)),
+        write(&mut fixture, slash(V2WriteMethod::Post, false)),
+        Ok(())
+    );
+    assert_eq!(
+        write(&mut fixture, slash(V2WriteMethod::Put, false)),
         Err(V2Rejection::Denied)
     );
-    assert_eq!(write(&mut fixture, slash(Method::Delete, false)), Ok(()));
-    assert_eq!(write(&mut fixture, slash(Method::Put, true)), Ok(()));
-    assert_eq!(write(&mut fixture, slash(Method::Delete, false)), Ok(()));
+    assert_eq!(
+        write(&mut fixture, slash(V2WriteMethod::Delete, false)),
+        Ok(())
+    );
+    assert_eq!(write(&mut fixture, slash(V2WriteMethod::Put, true)), Ok(()));
+    assert_eq!(
+        write(&mut fixture, slash(V2WriteMethod::Delete, false)),
+        Ok(())
+    );
     // Once `/d` is a key, the user can neither read, watch nor change it.
     assert_eq!(
         fixture.write(put("/d", "secret")).split(' ').next(),
@@ -400,19 +409,23 @@ fn trailing_slash_gives_access_to_a_directory_but_not_to_a_key() {
     );
     assert_eq!(read(&fixture, "/d/", false), Err(V2Rejection::Denied));
     for directory in [false, true] {
-        for method in [Method::Put, Method::Post, Method::Delete] {
+        for method in [
+            V2WriteMethod::Put,
+            V2WriteMethod::Post,
+            V2WriteMethod::Delete,
+        ] {
             let rejected = write(&mut fixture, slash(method, directory));
             assert_eq!(rejected, Err(V2Rejection::Denied), "{method:?} {directory}");
         }
     }
-    fixture.write(KeyWrite::new(Method::Delete, path("/d")));
+    fixture.write(KeyWrite::new(V2WriteMethod::Delete, path("/d")));
     let mut actions = Vec::new();
     let mut next = start_index;
     while let Some((at, event)) = fixture.next_event(&alice, "/d/", true, next).unwrap() {
         actions.push(event.action);
         next = at + 1;
     }
-    use Action::{Create, Delete, Set};
+    use V2EventAction::{Create, Delete, Set};
     assert_eq!(actions, [Create, Delete, Set, Delete]);
     let rejected = fixture
         .next_event(&writer, "/d/", true, start_index)
@@ -468,7 +481,7 @@ fn user_roles_are_changed_by_grant_and_revoke() {
 }
 
 #[test]
-fn planned_auth_writes_overwrite_concurrent_changes_as_in_etcd() {
+fn precomputed_v2_auth_writes_overwrite_concurrent_changes_as_in_etcd() {
     let mut fixture = V2Fixture::default();
     fixture.user("u", &["/a"], &[]);
     let revoke = |pattern: &str| {

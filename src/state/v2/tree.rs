@@ -2,7 +2,7 @@
 
 use super::error::KeyErrorKind;
 use super::path::Path;
-use super::record::{Content, Node};
+use super::record::{V2NodeContent, V2TreeNode};
 use imbl::{OrdMap, OrdSet};
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -10,7 +10,7 @@ use std::ops::Bound;
 /// The tree of all v2 keys and directories. The root directory always exists and is not stored.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct NodeTree {
-    nodes: OrdMap<Path, Node>,
+    nodes: OrdMap<Path, V2TreeNode>,
     /// The nodes that have a TTL, ordered by expiry time.
     by_expiry: OrdSet<(i64, Path)>,
 }
@@ -18,15 +18,15 @@ pub(super) struct NodeTree {
 /// A failed path lookup: the kind of error and the path at which it occurred.
 pub(super) type PathError = (KeyErrorKind, Path);
 
-const ROOT: Node = Node {
-    content: Content::Directory,
+const ROOT: V2TreeNode = V2TreeNode {
+    content: V2NodeContent::Directory,
     created: 0,
     modified: 0,
     expires: None,
 };
 
 impl NodeTree {
-    pub(super) fn restore(nodes: BTreeMap<Path, Node>) -> NodeTree {
+    pub(super) fn restore(nodes: BTreeMap<Path, V2TreeNode>) -> NodeTree {
         let mut tree = NodeTree::default();
         for (path, node) in nodes {
             tree.put(path, node);
@@ -34,13 +34,13 @@ impl NodeTree {
         tree
     }
 
-    pub(super) fn nodes(&self) -> BTreeMap<Path, Node> {
+    pub(super) fn nodes(&self) -> BTreeMap<Path, V2TreeNode> {
         self.nodes.clone().into_iter().collect()
     }
 
     /// Returns the node at `path`. On failure, the error names the first prefix of the path that is missing or is not a
     /// directory.
-    pub(super) fn find(&self, path: &Path) -> Result<Node, PathError> {
+    pub(super) fn find(&self, path: &Path) -> Result<V2TreeNode, PathError> {
         let mut found = ROOT;
         let mut parent = Path::root();
         for step in path.ancestors_and_self() {
@@ -77,7 +77,7 @@ impl NodeTree {
         Ok(missing)
     }
 
-    pub(super) fn put(&mut self, path: Path, node: Node) {
+    pub(super) fn put(&mut self, path: Path, node: V2TreeNode) {
         self.remove(&path);
         if let Some(expiry) = node.expires {
             self.by_expiry.insert((expiry, path.clone()));
@@ -112,7 +112,7 @@ impl NodeTree {
     pub(super) fn children<'a>(
         &'a self,
         path: &Path,
-    ) -> impl Iterator<Item = (&'a Path, &'a Node)> {
+    ) -> impl Iterator<Item = (&'a Path, &'a V2TreeNode)> {
         let prefix = path.child_prefix();
         let mut from = Bound::Excluded(prefix.clone());
         std::iter::from_fn(move || {
@@ -141,16 +141,16 @@ mod tests {
         for text in paths {
             let path = Path::new(text).unwrap();
             let content = match text.ends_with('/') {
-                true => Content::Directory,
-                false => Content::Value("v".into()),
+                true => V2NodeContent::Directory,
+                false => V2NodeContent::Value("v".into()),
             };
-            tree.put(path, Node { content, ..ROOT });
+            tree.put(path, V2TreeNode { content, ..ROOT });
         }
         tree
     }
 
     #[test]
-    fn children_lists_only_direct_children() {
+    fn v2_directory_children_exclude_deeper_descendants() {
         let tree = tree(&[
             "/a/", "/a/b", "/a/c/", "/a/c-d", "/a/c/e", "/a/c0", "/a-b", "/ab",
         ]);
@@ -168,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn failed_lookup_reports_the_first_bad_path_prefix() {
+    fn failed_v2_lookup_reports_first_missing_or_non_directory_path_prefix() {
         let tree = tree(&["/a/", "/a/b"]);
         let find = |text: &str| tree.find(&Path::new(text).unwrap()).map(drop);
         let parse = |text: &str| Path::new(text).unwrap();

@@ -1,71 +1,73 @@
 //! Writes of v2 keys and directories, with the semantics of etcd's v2 store. A rejected write changes nothing.
 
-use super::V2;
-use super::command::{KeyWrite, Method};
+use super::V2State;
+use super::command::{KeyWrite, V2WriteMethod};
 use super::error::{KeyError, KeyErrorKind};
 use super::path::Path;
-use super::record::{Action, Content, Event, Node, Row, text};
+use super::record::{V2EventAction, V2KeyEvent, V2NodeContent, V2Row, V2TreeNode, text};
 
-impl V2 {
+impl V2State {
     /// Executes a write of a v2 key or directory, and appends the resulting database row writes to `rows`.
     pub(super) fn write(
         &mut self,
         write: &KeyWrite,
-        rows: &mut Vec<Row>,
-    ) -> Result<Event, KeyError> {
-        let is_post = write.method == Method::Post;
+        rows: &mut Vec<V2Row>,
+    ) -> Result<V2KeyEvent, KeyError> {
+        let is_post = write.method == V2WriteMethod::Post;
         if write.path.is_root() && !is_post {
             return Err(self.error(KeyErrorKind::RootIsReadOnly, &write.path));
         }
         let action = write.action();
         match action {
-            Action::Create if is_post => {
+            V2EventAction::Create if is_post => {
                 let name = format!("{:020}", self.meta.index + 1);
                 self.create(write, write.path.child(&name), rows)
             }
-            Action::Create => self.create(write, write.path.clone(), rows),
-            Action::Set => self.set(write, rows),
-            Action::Update | Action::CompareAndSwap => self.update(write, action, rows),
-            Action::Delete | Action::CompareAndDelete | Action::Expire => {
+            V2EventAction::Create => self.create(write, write.path.clone(), rows),
+            V2EventAction::Set => self.set(write, rows),
+            V2EventAction::Update | V2EventAction::CompareAndSwap => {
+                self.update(write, action, rows)
+            }
+            V2EventAction::Delete | V2EventAction::CompareAndDelete | V2EventAction::Expire => {
                 self.delete(write, action, rows)
             }
         }
     }
 
     /// Deletes all keys and directories that have expired by `now`, earliest first.
-    pub(super) fn expire(&mut self, now: i64, rows: &mut Vec<Row>) {
+    pub(super) fn expire(&mut self, now: i64, rows: &mut Vec<V2Row>) {
         while let Some((expiry, path)) = self.tree.next_expiry().cloned() {
             if expiry > now {
                 return;
             }
             let node = self.tree.find(&path);
             let node = node.expect("a node in the expiry index exists, and so do its ancestors");
-            self.remove_subtree(Action::Expire, path, node, rows);
+            self.remove_subtree(V2EventAction::Expire, path, node, rows);
         }
     }
 
-    fn set(&mut self, write: &KeyWrite, rows: &mut Vec<Row>) -> Result<Event, KeyError> {
+    fn set(&mut self, write: &KeyWrite, rows: &mut Vec<V2Row>) -> Result<V2KeyEvent, KeyError> {
         let before = match self.tree.find(&write.path) {
             Ok(node) => Some(node),
             Err((KeyErrorKind::NotFound, _)) if !write.refresh => None,
             Err((fault, error_path)) => return Err(self.error(fault, &error_path)),
         };
-        if before.as_ref().is_some_and(Node::is_directory) {
+        if before.as_ref().is_some_and(V2TreeNode::is_directory) {
             return Err(self.error(KeyErrorKind::NotAFile, &write.path));
         }
-        self.put_new(write, write.path.clone(), Action::Set, before, rows)
+        self.put_new(write, write.path.clone(), V2EventAction::Set, before, rows)
     }
 
     fn create(
         &mut self,
         write: &KeyWrite,
         path: Path,
-        rows: &mut Vec<Row>,
-    ) -> Result<Event, KeyError> {
+        rows: &mut Vec<V2Row>,
+    ) -> Result<V2KeyEvent, KeyError> {
         match self.tree.find(&path) {
             Ok(_) => Err(self.error(KeyErrorKind::Exists, &path)),
             Err((KeyErrorKind::NotFound, _)) => {
-                self.put_new(write, path, Action::Create, None, rows)
+                self.put_new(write, path, V2EventAction::Create, None, rows)
             }
             Err((fault, error_path)) => Err(self.error(fault, &error_path)),
         }
@@ -77,26 +79,26 @@ impl V2 {
         &mut self,
         write: &KeyWrite,
         path: Path,
-        action: Action,
-        before: Option<Node>,
-        rows: &mut Vec<Row>,
-    ) -> Result<Event, KeyError> {
+        action: V2EventAction,
+        before: Option<V2TreeNode>,
+        rows: &mut Vec<V2Row>,
+    ) -> Result<V2KeyEvent, KeyError> {
         let missing = self.tree.missing_ancestors(&path);
         let missing = missing.map_err(|(fault, error_path)| self.error(fault, &error_path))?;
         let index = self.meta.index + 1;
-        let node = |content, expires| Node {
+        let node = |content, expires| V2TreeNode {
             content,
             created: index,
             modified: index,
             expires,
         };
         for directory in missing {
-            self.put(directory, node(Content::Directory, None), rows);
+            self.put(directory, node(V2NodeContent::Directory, None), rows);
         }
         let content = match (&before, write.directory) {
             (Some(before), _) if write.refresh => before.content.clone(),
-            (_, true) => Content::Directory,
-            (_, false) => Content::Value(write.value.clone()),
+            (_, true) => V2NodeContent::Directory,
+            (_, false) => V2NodeContent::Value(write.value.clone()),
         };
         let node = node(content, write.expires);
         self.put(path.clone(), node.clone(), rows);
@@ -107,12 +109,12 @@ impl V2 {
     fn update(
         &mut self,
         write: &KeyWrite,
-        action: Action,
-        rows: &mut Vec<Row>,
-    ) -> Result<Event, KeyError> {
+        action: V2EventAction,
+        rows: &mut Vec<V2Row>,
+    ) -> Result<V2KeyEvent, KeyError> {
         let path = &write.path;
         let before = self.existing(path)?;
-        let compares = action == Action::CompareAndSwap;
+        let compares = action == V2EventAction::CompareAndSwap;
         if before.is_directory() && (compares || !write.value.is_empty()) {
             return Err(self.error(KeyErrorKind::NotAFile, path));
         }
@@ -120,12 +122,12 @@ impl V2 {
             self.compare(write, &before)?;
         }
         let content = match &before.content {
-            Content::Value(value) if write.refresh => Content::Value(value.clone()),
-            Content::Value(_) => Content::Value(write.value.clone()),
-            Content::Directory => Content::Directory,
+            V2NodeContent::Value(value) if write.refresh => V2NodeContent::Value(value.clone()),
+            V2NodeContent::Value(_) => V2NodeContent::Value(write.value.clone()),
+            V2NodeContent::Directory => V2NodeContent::Directory,
         };
         let index = self.meta.index + 1;
-        let node = Node {
+        let node = V2TreeNode {
             content,
             created: before.created,
             modified: index,
@@ -139,7 +141,7 @@ impl V2 {
         };
         self.put(
             path.clone(),
-            Node {
+            V2TreeNode {
                 modified,
                 ..node.clone()
             },
@@ -158,10 +160,10 @@ impl V2 {
     fn delete(
         &mut self,
         write: &KeyWrite,
-        action: Action,
-        rows: &mut Vec<Row>,
-    ) -> Result<Event, KeyError> {
-        let compares = action == Action::CompareAndDelete;
+        action: V2EventAction,
+        rows: &mut Vec<V2Row>,
+    ) -> Result<V2KeyEvent, KeyError> {
+        let compares = action == V2EventAction::CompareAndDelete;
         let path = &write.path;
         let before = self.existing(path)?;
         if before.is_directory() {
@@ -181,11 +183,11 @@ impl V2 {
     /// Removes a node and all of its descendants.
     fn remove_subtree(
         &mut self,
-        action: Action,
+        action: V2EventAction,
         path: Path,
-        before: Node,
-        rows: &mut Vec<Row>,
-    ) -> Event {
+        before: V2TreeNode,
+        rows: &mut Vec<V2Row>,
+    ) -> V2KeyEvent {
         for removed in self
             .tree
             .descendants(&path)
@@ -193,13 +195,13 @@ impl V2 {
             .chain([path.clone()])
         {
             self.tree.remove(&removed);
-            rows.push(Row::Node(removed, None));
+            rows.push(V2Row::Node(removed, None));
         }
         let content = match before.content {
-            Content::Directory => Content::Directory,
-            Content::Value(_) => Content::Value(Default::default()),
+            V2NodeContent::Directory => V2NodeContent::Directory,
+            V2NodeContent::Value(_) => V2NodeContent::Value(Default::default()),
         };
-        let node = Node {
+        let node = V2TreeNode {
             content,
             created: before.created,
             modified: self.meta.index + 1,
@@ -208,14 +210,14 @@ impl V2 {
         self.record_event(false, action, path, node, Some(before), rows)
     }
 
-    fn existing(&self, path: &Path) -> Result<Node, KeyError> {
+    fn existing(&self, path: &Path) -> Result<V2TreeNode, KeyError> {
         let found = self.tree.find(path);
         found.map_err(|(fault, error_path)| self.error(fault, &error_path))
     }
 
     /// Checks the write's `prevValue` and `prevIndex` conditions against `node`. The error text follows etcd's format:
     /// a value mismatch is listed before an index mismatch, and each shows the expected before the actual.
-    fn compare(&self, write: &KeyWrite, node: &Node) -> Result<(), KeyError> {
+    fn compare(&self, write: &KeyWrite, node: &V2TreeNode) -> Result<(), KeyError> {
         let (value, index) = (&write.conditions.value, write.conditions.index);
         let mut mismatches = Vec::new();
         if !value.is_empty() && *value != node.value() {
@@ -230,9 +232,9 @@ impl V2 {
         }
     }
 
-    fn put(&mut self, path: Path, node: Node, rows: &mut Vec<Row>) {
+    fn put(&mut self, path: Path, node: V2TreeNode, rows: &mut Vec<V2Row>) {
         self.tree.put(path.clone(), node.clone());
-        rows.push(Row::Node(path, Some(node)));
+        rows.push(V2Row::Node(path, Some(node)));
     }
 
     /// Increments the v2 index and builds the event for a change. The event is also added to the history that watchers
@@ -240,14 +242,14 @@ impl V2 {
     fn record_event(
         &mut self,
         silent: bool,
-        action: Action,
+        action: V2EventAction,
         path: Path,
-        node: Node,
-        previous: Option<Node>,
-        rows: &mut Vec<Row>,
-    ) -> Event {
+        node: V2TreeNode,
+        previous: Option<V2TreeNode>,
+        rows: &mut Vec<V2Row>,
+    ) -> V2KeyEvent {
         self.meta.index += 1;
-        let event = Event {
+        let event = V2KeyEvent {
             action,
             path,
             node,

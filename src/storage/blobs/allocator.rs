@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn blobs_never_overlap_and_gaps_are_reused() {
+    fn allocated_blobs_never_overlap_and_freed_space_is_reused() {
         let mut space = BlobAllocator::default();
         let mut blobs = BTreeMap::<u64, u64>::new();
         let mut rng_state = 7_u64;
@@ -183,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn file_with_unknown_contents_is_only_appended_to() {
+    fn blob_allocator_only_appends_until_it_knows_the_used_blocks() {
         let mut space = BlobAllocator::append_only(BLOCK * 3 + 1);
         assert_eq!(space.allocate(10), BLOCK * 3 + 1);
         space.maybe_reuse_gaps();

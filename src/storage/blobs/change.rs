@@ -9,7 +9,7 @@ use std::io;
 const BUFFER_BYTES: usize = 1 << 20;
 
 /// The blob writes and releases of one store transaction. Dropping it without a commit rolls them back.
-pub(in crate::storage) struct BlobChange {
+pub(in crate::storage) struct BlobChangeSet {
     blobs: BlobFile,
     /// Blob references of the rows that the transaction writes.
     acquired: Vec<BlobRef>,
@@ -25,10 +25,10 @@ pub(in crate::storage) struct BlobChange {
     buffer_at: u64,
 }
 
-impl BlobChange {
-    pub(super) fn new(blobs: BlobFile) -> BlobChange {
+impl BlobChangeSet {
+    pub(super) fn new(blobs: BlobFile) -> BlobChangeSet {
         blobs.state().space.maybe_reuse_gaps();
-        BlobChange {
+        BlobChangeSet {
             blobs,
             acquired: Vec::new(),
             freed: Vec::new(),
@@ -172,7 +172,7 @@ impl BlobChange {
     }
 }
 
-impl Drop for BlobChange {
+impl Drop for BlobChangeSet {
     fn drop(&mut self) {
         if self.acquired.is_empty() {
             return;

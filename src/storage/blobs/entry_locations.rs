@@ -66,7 +66,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_slices_of_unapplied_entries_are_located() {
+    fn blob_offset_is_found_only_for_slices_of_unapplied_log_entries() {
         let mut sources = EntryLocations::default();
         let entry = Bytes::from(vec![1; 100]);
         let blob = BlobRef::new(1_000, &entry).unwrap();

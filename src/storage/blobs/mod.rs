@@ -12,7 +12,7 @@ mod entry_locations;
 mod packing;
 mod reference;
 
-pub(super) use change::BlobChange;
+pub(super) use change::BlobChangeSet;
 pub(super) use close_guard::BlobCloseGuard;
 pub(super) use packing::BlobPacker;
 pub(super) use reference::{BlobRef, join, split};
@@ -175,8 +175,8 @@ impl BlobFile {
     }
 
     /// Starts collecting the blob writes and releases of one store transaction.
-    pub(super) fn begin_change(&self) -> BlobChange {
-        BlobChange::new(self.clone())
+    pub(super) fn begin_change(&self) -> BlobChangeSet {
+        BlobChangeSet::new(self.clone())
     }
 
     /// Returns a blob reader. Call this before opening the redb read transaction that the reader is for, so that none

@@ -1,13 +1,13 @@
 //! Moves blobs from the end of the blob file into its gaps during defragmentation.
 
-use super::{BlobChange, BlobFile, BlobReader, BlobRef, join, split};
+use super::{BlobChangeSet, BlobFile, BlobReader, BlobRef, join, split};
 use crate::storage::StorageError;
 use std::collections::BTreeMap;
 
 /// Moves blobs into earlier gaps during defragmentation, and rewrites the rows that refer to them.
 pub(in crate::storage) struct BlobPacker {
     reader: BlobReader,
-    change: BlobChange,
+    change: BlobChangeSet,
     /// File offset that the blobs should end before. A blob that extends beyond it is moved.
     limit: u64,
     /// The moved blobs: a map from the old offset to the length and the new offset.
@@ -79,7 +79,7 @@ impl BlobPacker {
     ///
     /// # Errors
     /// Returns [`StorageError::Failed`] on a disk error.
-    pub(in crate::storage) fn finish(mut self) -> Result<BlobChange, StorageError> {
+    pub(in crate::storage) fn finish(mut self) -> Result<BlobChangeSet, StorageError> {
         self.change.write_out(true).map_err(redb::Error::Io)?;
         Ok(self.change)
     }

@@ -10,23 +10,23 @@ use super::record::{COMMIT_TAG, HEADER_BYTES, record_at, seed};
 use crate::storage::load::StorePosition;
 use xxhash_rust::xxh3::xxh3_64;
 
-/// Magic bytes at the start of a `GenerationMark` in the journal file. They cannot be mistaken for the start of a
+/// Magic bytes at the start of a `JournalSyncMarker` in the journal file. They cannot be mistaken for the start of a
 /// record, because as a record length they would exceed the maximum.
 const MAGIC: [u8; 8] = *b"GHJMARK1";
 
-/// Size in bytes of an encoded `GenerationMark`: magic bytes, store id, transaction number, and a checksum of these.
+/// Size in bytes of an encoded `JournalSyncMarker`: magic bytes, store id, transaction number, and a checksum of these.
 pub(super) const MARK_BYTES: usize = 32;
 
-/// Alignment in bytes of each `GenerationMark` in the journal file, so that one torn write never damages two of them.
+/// Alignment in bytes of each `JournalSyncMarker` in the journal file, so that one torn write never damages two of them.
 const BLOCK: usize = if cfg!(simulated) { 512 } else { 4 << 10 };
 
-/// Minimum offset of a `GenerationMark` in the journal file.
+/// Minimum offset of a `JournalSyncMarker` in the journal file.
 const OFFSET_MIN: u64 = if cfg!(simulated) { 3 << 10 } else { 512 << 10 };
 
 /// A marker that is written to the journal file before each sync of the store. It names the store and the transaction
 /// being synced, so that startup can check that the journal belongs to the store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct GenerationMark {
+pub(super) struct JournalSyncMarker {
     pub(super) store_id: u64,
     /// Number of the store transaction that was about to be synced when the marker was written.
     pub(super) generation: u64,
@@ -34,7 +34,7 @@ pub(super) struct GenerationMark {
     pub(super) at: u64,
 }
 
-/// Returns the journal file offset for a new `GenerationMark`. The offset is after the records, which end at `end`, and
+/// Returns the journal file offset for a new `JournalSyncMarker`. The offset is after the records, which end at `end`, and
 /// differs from `taken`, the offset of the previous marker.
 pub(super) fn next_offset(end: u64, taken: Option<u64>) -> u64 {
     let at = end.next_multiple_of(BLOCK as u64).max(OFFSET_MIN);
@@ -54,16 +54,16 @@ pub(super) fn encode(store_id: u64, generation: u64) -> [u8; MARK_BYTES] {
     mark
 }
 
-/// Returns every valid `GenerationMark` in `bytes`, the contents of the journal file, including markers of earlier
+/// Returns every valid `JournalSyncMarker` in `bytes`, the contents of the journal file, including markers of earlier
 /// syncs.
-pub(super) fn find(bytes: &[u8]) -> Vec<GenerationMark> {
+pub(super) fn find(bytes: &[u8]) -> Vec<JournalSyncMarker> {
     let blocks = bytes.chunks(BLOCK).enumerate();
     let marks = blocks.filter_map(|(number, block)| {
         let number_at = |at: usize| {
             let bytes = block.get(at..)?.first_chunk()?;
             Some(u64::from_be_bytes(*bytes))
         };
-        let mark = GenerationMark {
+        let mark = JournalSyncMarker {
             store_id: number_at(8)?,
             generation: number_at(16)?,
             at: (number * BLOCK) as u64,
@@ -78,7 +78,7 @@ pub(super) fn find(bytes: &[u8]) -> Vec<GenerationMark> {
 /// after a sync which the store does not contain. The marker of such a sync alone proves nothing, because the power may
 /// have failed between writing the marker and syncing the store.
 pub(super) fn is_newer_than_store(
-    marks: &[GenerationMark],
+    marks: &[JournalSyncMarker],
     store: StorePosition,
     bytes: &[u8],
 ) -> bool {
@@ -94,7 +94,7 @@ pub(super) fn is_newer_than_store(
 /// the two files do not match.
 pub(super) fn describe_mismatch(
     bytes: &[u8],
-    marks: &[GenerationMark],
+    marks: &[JournalSyncMarker],
     store: StorePosition,
 ) -> &'static str {
     let own = marks.iter().filter(|mark| mark.store_id == store.store_id);
@@ -119,7 +119,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn marks_round_trip_and_any_flipped_bit_invalidates_one() {
+    fn journal_sync_marker_round_trips_and_is_invalid_after_any_bit_flip() {
         let (first, second) = (
             next_offset(0, None),
             next_offset(0, Some(next_offset(0, None))),
@@ -129,7 +129,7 @@ mod tests {
             let at = usize::try_from(at).unwrap();
             bytes[at..at + MARK_BYTES].copy_from_slice(&encode(7, generation));
         }
-        let mark = |at, generation| GenerationMark {
+        let mark = |at, generation| JournalSyncMarker {
             store_id: 7,
             generation,
             at,

@@ -3,7 +3,7 @@
 //! writes applied since the last transaction. The next transaction stores them first. After a crash, the entries are
 //! recovered from the journal and applied again.
 
-use crate::state::{KvRecord, KvRevision, Meta, Write};
+use crate::state::{KvRecord, KvRevision, StateMeta, StoreWrite};
 use crate::storage::blobs::BlobRef;
 use crate::storage::reader::KvTableView;
 use imbl::OrdMap;
@@ -27,9 +27,9 @@ pub(in crate::storage) struct WriteBuffer {
     /// The latest hard state.
     pub(in crate::storage) hard_state: Option<HardState>,
     /// The writes that applying log entries has produced, in order.
-    pub(in crate::storage) writes: Vec<Write>,
+    pub(in crate::storage) writes: Vec<StoreWrite>,
     /// The state machine's metadata as it is after all the buffered writes.
-    pub(in crate::storage) state: Option<Meta>,
+    pub(in crate::storage) state: Option<StateMeta>,
     /// The key versions among the buffered writes, by revision, so that reads can find them.
     pub(in crate::storage) versions: OrdMap<KvRevision, KvRecord>,
     /// Total size in bytes of the buffered entries, keys and values.
@@ -60,26 +60,26 @@ impl WriteBuffer {
     }
 
     /// Buffers the writes of an applied entry. Returns the size in bytes of their keys and values.
-    pub(in crate::storage) fn add_writes(&mut self, writes: &[Write]) -> u64 {
+    pub(in crate::storage) fn add_writes(&mut self, writes: &[StoreWrite]) -> u64 {
         let before = self.kv_bytes;
         for write in writes {
             match write {
-                Write::Kv(at, version) => {
+                StoreWrite::Kv(at, version) => {
                     let bytes = version.key.len() + version.value.len();
                     self.bytes += bytes;
                     self.kv_bytes += bytes as u64;
                     self.versions.insert(*at, version.clone());
                 }
-                Write::KvGone(at) => {
+                StoreWrite::KvGone(at) => {
                     self.versions.remove(at);
                     self.has_removals = true;
                 }
-                Write::User(..)
-                | Write::Role(..)
-                | Write::Lease(..)
-                | Write::Member(..)
-                | Write::V2(_)
-                | Write::Token(..) => {}
+                StoreWrite::User(..)
+                | StoreWrite::Role(..)
+                | StoreWrite::Lease(..)
+                | StoreWrite::Member(..)
+                | StoreWrite::V2(_)
+                | StoreWrite::Token(..) => {}
             }
         }
         self.writes.extend_from_slice(writes);

@@ -47,7 +47,7 @@ mod tests {
     }
 
     #[test]
-    fn sorted_rows_fill_pages_and_existing_keys_are_overwritten() {
+    fn bulk_insert_fills_redb_pages_and_overwrites_existing_keys() {
         let memory = redb::backends::InMemoryBackend::new();
         let database = Database::builder().create_with_backend(memory).unwrap();
         let store = database.begin_write().unwrap();

@@ -2,7 +2,7 @@
 
 use super::record::{decode_entry, encode_entry};
 use crate::storage::StorageError;
-use crate::storage::blobs::{BLOB_BYTES_MIN, BlobChange, BlobReader, BlobRef, join, split};
+use crate::storage::blobs::{BLOB_BYTES_MIN, BlobChangeSet, BlobReader, BlobRef, join, split};
 use bytes::Bytes;
 use raft::eraftpb::Entry;
 
@@ -12,7 +12,7 @@ use raft::eraftpb::Entry;
 /// Returns [`StorageError::Failed`] on a disk error.
 pub(in crate::storage) fn entry_row(
     entry: &Entry,
-    blobs: &mut BlobChange,
+    blobs: &mut BlobChangeSet,
 ) -> Result<Vec<u8>, StorageError> {
     if entry.data.len() < BLOB_BYTES_MIN {
         return Ok(encode_entry(entry));

@@ -2,8 +2,8 @@
 
 use crate::pb::gatehousepb as pb;
 use crate::state::{
-    Alarm, KvRecord, LeaseRecord, MemberRecord, MemberRole, Meta, PasswordHash, Permission,
-    RoleName, TokenKey, TokenRecord, UserName, UserRecord, Version,
+    Alarm, KvRecord, LeaseRecord, MemberRecord, MemberRole, PasswordHash, Permission, RoleName,
+    StateMeta, TokenKey, TokenRecord, UserName, UserRecord, Version,
 };
 use crate::storage::StorageError;
 use crate::wire::{alarm_from_pb, alarm_to_pb, permission_from_pb, permission_to_pb};
@@ -15,8 +15,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 const TOKEN_KEY_BYTES: usize = 40;
 
-pub(in crate::storage) fn encode_meta(meta: &Meta) -> Vec<u8> {
-    let Meta {
+pub(in crate::storage) fn encode_meta(meta: &StateMeta) -> Vec<u8> {
+    let StateMeta {
         applied_index,
         applied_term,
         kv_revision,
@@ -43,7 +43,7 @@ pub(in crate::storage) fn encode_meta(meta: &Meta) -> Vec<u8> {
     .encode_to_vec()
 }
 
-pub(in crate::storage) fn decode_meta(row: &[u8]) -> Result<Meta, StorageError> {
+pub(in crate::storage) fn decode_meta(row: &[u8]) -> Result<StateMeta, StorageError> {
     let pb::Meta {
         applied_index,
         applied_term,
@@ -56,7 +56,7 @@ pub(in crate::storage) fn decode_meta(row: &[u8]) -> Result<Meta, StorageError> 
         digest,
         cluster_version,
     } = pb::Meta::decode(row).map_err(|e| decode_error("the state row", &e))?;
-    Ok(Meta {
+    Ok(StateMeta {
         applied_index,
         applied_term,
         kv_revision,

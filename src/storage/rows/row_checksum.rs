@@ -155,7 +155,7 @@ mod tests {
     use crate::storage::tables::{KV, LOG, ROLES, USERS};
 
     #[test]
-    fn checksum_fails_under_another_key_or_table() {
+    fn row_checksum_fails_under_another_key_or_in_another_table() {
         let stored = append_checksum(USERS, &"alice", b"row".to_vec());
         assert_eq!(verify_checksum(USERS, &"alice", &stored).unwrap(), b"row");
         for elsewhere in [
@@ -167,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn flipped_bit_error_names_table_and_key_but_not_the_value() {
+    fn row_checksum_error_names_table_and_key_but_not_the_value() {
         let stored = append_checksum(KV, &(7, 2), b"secret".to_vec());
         for bit in 0..stored.len() * 8 {
             let mut corrupt = stored.clone();
@@ -184,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn truncated_row_is_corrupt() {
+    fn truncated_row_is_reported_as_corrupt() {
         for stored in [&[][..], &[0; 7], &[0; 8]] {
             assert!(verify_checksum(LOG, &1, stored).is_err());
         }

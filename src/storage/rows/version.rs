@@ -4,7 +4,7 @@ use super::record::{decode_kv, encode_kv};
 use super::row_checksum::CHECKSUM_BYTES;
 use crate::state::KvRecord;
 use crate::storage::StorageError;
-use crate::storage::blobs::{BLOB_BYTES_MIN, BlobChange, BlobReader, BlobRef, join, split};
+use crate::storage::blobs::{BLOB_BYTES_MIN, BlobChangeSet, BlobReader, BlobRef, join, split};
 use bytes::Bytes;
 use prost::encoding::{WireType, encode_key, encode_varint};
 
@@ -20,7 +20,7 @@ const VALUE_PREFIX_BYTES_MAX: usize = 6;
 /// Returns [`StorageError::Failed`] on a disk error.
 pub(in crate::storage) fn encode_version(
     version: &KvRecord,
-    blobs: &mut BlobChange,
+    blobs: &mut BlobChangeSet,
 ) -> Result<Vec<u8>, StorageError> {
     if version.value.len() < BLOB_BYTES_MIN {
         return Ok(encode_kv(version));

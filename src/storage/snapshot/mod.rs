@@ -18,7 +18,7 @@ use super::row_checksum::{ChecksummedTable, RowKey, append_checksum, verify_chec
 use super::tables::{KV, LEASES, MEMBERS, META, ROLES, STATE_KEY, TOKENS, USERS, V2};
 use super::version::inline_row;
 use super::{Storage, StorageError, StoreFile, record};
-use crate::state::Image;
+use crate::state::StateImage;
 use bytes::Bytes;
 use raft::eraftpb::ConfState;
 use redb::{ReadTransaction, ReadableDatabase as _, TableError};
@@ -28,7 +28,7 @@ use std::sync::Arc;
 /// The table to which a snapshot row belongs. Rows are sent in this order, and the numbers match
 /// `gatehousepb.SnapshotTable`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum RowTable {
+pub(crate) enum SnapshotRowTable {
     /// The row of the `meta` table that holds the state machine's metadata.
     State = 1,
     Users = 2,
@@ -40,25 +40,25 @@ pub(crate) enum RowTable {
     V2 = 8,
 }
 
-impl RowTable {
+impl SnapshotRowTable {
     /// All tables, in the order in which a snapshot sends them.
-    pub(crate) const ALL: [RowTable; 8] = [
-        RowTable::State,
-        RowTable::Users,
-        RowTable::Roles,
-        RowTable::Tokens,
-        RowTable::Kv,
-        RowTable::Leases,
-        RowTable::Members,
-        RowTable::V2,
+    pub(crate) const ALL: [SnapshotRowTable; 8] = [
+        SnapshotRowTable::State,
+        SnapshotRowTable::Users,
+        SnapshotRowTable::Roles,
+        SnapshotRowTable::Tokens,
+        SnapshotRowTable::Kv,
+        SnapshotRowTable::Leases,
+        SnapshotRowTable::Members,
+        SnapshotRowTable::V2,
     ];
 }
 
 /// One encoded row of a snapshot, including its checksum. It holds its value inline and never refers to the blob file.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct RawRow {
+pub(crate) struct EncodedSnapshotRow {
     /// The table that the row belongs to.
-    pub(crate) table: RowTable,
+    pub(crate) table: SnapshotRowTable,
     /// The encoded key: text, raw bytes or big-endian numbers.
     pub(crate) key: Bytes,
     /// The encoded record, followed by its checksum.
@@ -68,7 +68,7 @@ pub(crate) struct RawRow {
 /// A position between two rows of a snapshot, from which reading resumes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct SnapshotCursor {
-    table: RowTable,
+    table: SnapshotRowTable,
     /// The key of the last row read, or `None` for the start of the table.
     after: Option<Bytes>,
 }
@@ -76,30 +76,30 @@ pub(crate) struct SnapshotCursor {
 impl SnapshotCursor {
     /// The position before the first row of a snapshot.
     pub(crate) const START: SnapshotCursor = SnapshotCursor {
-        table: RowTable::State,
+        table: SnapshotRowTable::State,
         after: None,
     };
 
     /// The position before the first key version.
     const KV_START: SnapshotCursor = SnapshotCursor {
-        table: RowTable::Kv,
+        table: SnapshotRowTable::Kv,
         after: None,
     };
 
     /// Returns whether more key versions may follow this position.
     fn is_in_kv_table(&self) -> bool {
-        self.table == RowTable::Kv
+        self.table == SnapshotRowTable::Kv
     }
 }
 
 /// A table key that can be encoded as bytes for a snapshot.
-pub(super) trait SnapshotKey: RowKey {
+pub(super) trait SnapshotRowKey: RowKey {
     fn pack(key: &Self::SelfType<'_>) -> Bytes;
     /// Decodes a key. Returns `None` if `bytes` is not a valid result of `pack`.
     fn unpack(bytes: &[u8]) -> Option<Self::SelfType<'_>>;
 }
 
-impl SnapshotKey for &'static str {
+impl SnapshotRowKey for &'static str {
     fn pack(key: &&str) -> Bytes {
         Bytes::copy_from_slice(key.as_bytes())
     }
@@ -109,7 +109,7 @@ impl SnapshotKey for &'static str {
     }
 }
 
-impl SnapshotKey for &'static [u8] {
+impl SnapshotRowKey for &'static [u8] {
     fn pack(key: &&[u8]) -> Bytes {
         Bytes::copy_from_slice(key)
     }
@@ -119,7 +119,7 @@ impl SnapshotKey for &'static [u8] {
     }
 }
 
-impl SnapshotKey for i64 {
+impl SnapshotRowKey for i64 {
     fn pack(key: &i64) -> Bytes {
         Bytes::copy_from_slice(&key.to_be_bytes())
     }
@@ -129,7 +129,7 @@ impl SnapshotKey for i64 {
     }
 }
 
-impl SnapshotKey for u64 {
+impl SnapshotRowKey for u64 {
     fn pack(key: &u64) -> Bytes {
         Bytes::copy_from_slice(&key.to_be_bytes())
     }
@@ -139,7 +139,7 @@ impl SnapshotKey for u64 {
     }
 }
 
-impl SnapshotKey for (i64, i64) {
+impl SnapshotRowKey for (i64, i64) {
     fn pack((main, sub): &(i64, i64)) -> Bytes {
         let bytes = [main.to_be_bytes(), sub.to_be_bytes()].concat();
         bytes.into()
@@ -155,7 +155,7 @@ impl SnapshotKey for (i64, i64) {
 }
 
 /// A read-only snapshot of the replicated state as of one store transaction.
-pub(crate) struct Snapshot {
+pub(crate) struct StoreSnapshot {
     store: ReadTransaction,
     blobs: BlobReader,
     /// Keeps the database open, because closing it would end the read transaction. The field is declared after `store`,
@@ -176,7 +176,7 @@ impl Storage {
     ///
     /// # Errors
     /// Returns a [`StorageError`] if the write buffer cannot be flushed or the store cannot be read.
-    pub(crate) fn snapshot(&self) -> Result<Snapshot, StorageError> {
+    pub(crate) fn snapshot(&self) -> Result<StoreSnapshot, StorageError> {
         self.flush_write_buffer()?;
         self.health.guard(|| {
             let (store_file, blobs) = (self.store_file(), self.shared.blobs.reader());
@@ -184,7 +184,7 @@ impl Storage {
             let meta = MetaTable::open(&store)?;
             let state = record::decode_meta(&meta.row(STATE_KEY)?)?;
             let conf_state = record::conf_state(&load::members(&store)?);
-            Ok(Snapshot {
+            Ok(StoreSnapshot {
                 store,
                 blobs,
                 _store_file: store_file,
@@ -197,9 +197,9 @@ impl Storage {
     }
 }
 
-impl Snapshot {
+impl StoreSnapshot {
     /// Reads the snapshot's replicated state, except for the key versions in the `kv` table.
-    fn without_versions(&self) -> Result<Image, StorageError> {
+    fn without_versions(&self) -> Result<StateImage, StorageError> {
         self.health.guard(|| {
             let state = MetaTable::open(&self.store)?.row(STATE_KEY)?;
             load::load_without_versions(&self.store, record::decode_meta(&state)?)
@@ -215,22 +215,22 @@ impl Snapshot {
         &self,
         cursor: &SnapshotCursor,
         bytes_soft_max: usize,
-    ) -> Result<(Vec<RawRow>, Option<SnapshotCursor>), StorageError> {
+    ) -> Result<(Vec<EncodedSnapshotRow>, Option<SnapshotCursor>), StorageError> {
         let blobs = Some(&self.blobs);
         self.health
             .guard(|| self.read_rows(cursor, bytes_soft_max, blobs))
     }
 
-    /// Reads rows like [`Snapshot::rows`], but fills large values with zeros instead of reading them. This suffices to
+    /// Reads rows like [`StoreSnapshot::rows`], but fills large values with zeros instead of reading them. This suffices to
     /// compute sizes.
     ///
     /// # Errors
-    /// Fails in the same cases as [`Snapshot::rows`].
+    /// Fails in the same cases as [`StoreSnapshot::rows`].
     fn rows_with_zeroed_blobs(
         &self,
         cursor: &SnapshotCursor,
         bytes_soft_max: usize,
-    ) -> Result<(Vec<RawRow>, Option<SnapshotCursor>), StorageError> {
+    ) -> Result<(Vec<EncodedSnapshotRow>, Option<SnapshotCursor>), StorageError> {
         self.health
             .guard(|| self.read_rows(cursor, bytes_soft_max, None))
     }
@@ -240,26 +240,26 @@ impl Snapshot {
         cursor: &SnapshotCursor,
         bytes_soft_max: usize,
         blobs: Option<&BlobReader>,
-    ) -> Result<(Vec<RawRow>, Option<SnapshotCursor>), StorageError> {
+    ) -> Result<(Vec<EncodedSnapshotRow>, Option<SnapshotCursor>), StorageError> {
         let mut batch = RowBatch {
             rows: Vec::new(),
             bytes: 0,
             bytes_soft_max,
         };
-        for table in RowTable::ALL {
+        for table in SnapshotRowTable::ALL {
             if table < cursor.table {
                 continue;
             }
             let after = cursor.after.as_deref().filter(|_| table == cursor.table);
             match table {
-                RowTable::State => self.state_row(after, &mut batch)?,
-                RowTable::Users => self.scan(USERS, table, after, blobs, &mut batch)?,
-                RowTable::Roles => self.scan(ROLES, table, after, blobs, &mut batch)?,
-                RowTable::Tokens => self.scan(TOKENS, table, after, blobs, &mut batch)?,
-                RowTable::Kv => self.scan(KV, table, after, blobs, &mut batch)?,
-                RowTable::Leases => self.scan(LEASES, table, after, blobs, &mut batch)?,
-                RowTable::Members => self.scan(MEMBERS, table, after, blobs, &mut batch)?,
-                RowTable::V2 => self.scan(V2, table, after, blobs, &mut batch)?,
+                SnapshotRowTable::State => self.state_row(after, &mut batch)?,
+                SnapshotRowTable::Users => self.scan(USERS, table, after, blobs, &mut batch)?,
+                SnapshotRowTable::Roles => self.scan(ROLES, table, after, blobs, &mut batch)?,
+                SnapshotRowTable::Tokens => self.scan(TOKENS, table, after, blobs, &mut batch)?,
+                SnapshotRowTable::Kv => self.scan(KV, table, after, blobs, &mut batch)?,
+                SnapshotRowTable::Leases => self.scan(LEASES, table, after, blobs, &mut batch)?,
+                SnapshotRowTable::Members => self.scan(MEMBERS, table, after, blobs, &mut batch)?,
+                SnapshotRowTable::V2 => self.scan(V2, table, after, blobs, &mut batch)?,
             }
             if batch.is_full() {
                 break;
@@ -284,15 +284,19 @@ impl Snapshot {
         {
             verify_checksum(META, &STATE_KEY, row.value())?;
             let key = Bytes::from_static(STATE_KEY.as_bytes());
-            batch.push(RowTable::State, key, Bytes::copy_from_slice(row.value()));
+            batch.push(
+                SnapshotRowTable::State,
+                key,
+                Bytes::copy_from_slice(row.value()),
+            );
         }
         Ok(())
     }
 
-    fn scan<K: SnapshotKey>(
+    fn scan<K: SnapshotRowKey>(
         &self,
         definition: ChecksummedTable<K>,
-        table: RowTable,
+        table: SnapshotRowTable,
         after: Option<&[u8]>,
         blobs: Option<&BlobReader>,
         batch: &mut RowBatch,
@@ -325,7 +329,7 @@ impl Snapshot {
 }
 
 struct RowBatch {
-    rows: Vec<RawRow>,
+    rows: Vec<EncodedSnapshotRow>,
     bytes: usize,
     bytes_soft_max: usize,
 }
@@ -335,8 +339,8 @@ impl RowBatch {
         !self.rows.is_empty() && self.bytes >= self.bytes_soft_max
     }
 
-    fn push(&mut self, table: RowTable, key: Bytes, value: Bytes) {
+    fn push(&mut self, table: SnapshotRowTable, key: Bytes, value: Bytes) {
         self.bytes += key.len() + value.len();
-        self.rows.push(RawRow { table, key, value });
+        self.rows.push(EncodedSnapshotRow { table, key, value });
     }
 }

@@ -1,7 +1,7 @@
 //! Wire format of one part of a snapshot transfer: its rows as protobuf, and a running checksum over this part and all
 //! earlier ones.
 
-pub(crate) use super::{RawRow, RowTable};
+pub(crate) use super::{EncodedSnapshotRow, SnapshotRowTable};
 use crate::pb::gatehousepb as pb;
 use xxhash_rust::xxh3::Xxh3;
 
@@ -10,7 +10,7 @@ pub(crate) const CHECKSUM_START: u64 = 0;
 
 /// Returns the running checksum after `rows`, given its value `before` them. The result depends on the contents and
 /// order of all rows so far.
-pub(crate) fn checksum(before: u64, rows: &[RawRow]) -> u64 {
+pub(crate) fn checksum(before: u64, rows: &[EncodedSnapshotRow]) -> u64 {
     let mut hash = Xxh3::with_seed(before);
     for row in rows {
         hash.update(&[row.table as u8]);
@@ -23,8 +23,8 @@ pub(crate) fn checksum(before: u64, rows: &[RawRow]) -> u64 {
     hash.digest()
 }
 
-pub(crate) fn rows_to_pb(rows: Vec<RawRow>) -> Vec<pb::SnapshotRow> {
-    let row = |row: RawRow| pb::SnapshotRow {
+pub(crate) fn rows_to_pb(rows: Vec<EncodedSnapshotRow>) -> Vec<pb::SnapshotRow> {
+    let row = |row: EncodedSnapshotRow| pb::SnapshotRow {
         table: row.table as i32,
         key: row.key,
         value: row.value,
@@ -33,11 +33,11 @@ pub(crate) fn rows_to_pb(rows: Vec<RawRow>) -> Vec<pb::SnapshotRow> {
 }
 
 /// Converts rows from protobuf. Returns `None` if a row belongs to a table that this version does not know.
-pub(crate) fn rows_from_pb(rows: Vec<pb::SnapshotRow>) -> Option<Vec<RawRow>> {
+pub(crate) fn rows_from_pb(rows: Vec<pb::SnapshotRow>) -> Option<Vec<EncodedSnapshotRow>> {
     let row = |row: pb::SnapshotRow| {
-        let known = RowTable::ALL.into_iter();
+        let known = SnapshotRowTable::ALL.into_iter();
         let table = known.clone().find(|table| *table as i32 == row.table)?;
-        Some(RawRow {
+        Some(EncodedSnapshotRow {
             table,
             key: row.key,
             value: row.value,
@@ -51,8 +51,8 @@ mod tests {
     use super::*;
     use bytes::Bytes;
 
-    fn row(table: RowTable, key: &'static str, value: &'static str) -> RawRow {
-        RawRow {
+    fn row(table: SnapshotRowTable, key: &'static str, value: &'static str) -> EncodedSnapshotRow {
+        EncodedSnapshotRow {
             table,
             key: Bytes::from_static(key.as_bytes()),
             value: Bytes::from_static(value.as_bytes()),
@@ -60,8 +60,8 @@ mod tests {
     }
 
     #[test]
-    fn rows_round_trip_through_protobuf() {
-        let rows: Vec<_> = RowTable::ALL
+    fn snapshot_rows_round_trip_through_protobuf() {
+        let rows: Vec<_> = SnapshotRowTable::ALL
             .into_iter()
             .map(|table| row(table, "k", "v"))
             .collect();
@@ -69,7 +69,7 @@ mod tests {
     }
 
     #[test]
-    fn row_of_unknown_table_is_rejected() {
+    fn snapshot_row_of_unknown_table_is_rejected() {
         for table in [-1, 0, 9] {
             let unknown = pb::SnapshotRow {
                 table,
@@ -80,12 +80,12 @@ mod tests {
     }
 
     #[test]
-    fn checksum_depends_on_rows_their_order_and_previous_parts() {
+    fn snapshot_checksum_depends_on_rows_their_order_and_earlier_parts() {
         let (a, b) = (
-            row(RowTable::Users, "a", "1"),
-            row(RowTable::Users, "b", "2"),
+            row(SnapshotRowTable::Users, "a", "1"),
+            row(SnapshotRowTable::Users, "b", "2"),
         );
-        let of = |before, rows: &[RawRow]| checksum(before, rows);
+        let of = |before, rows: &[EncodedSnapshotRow]| checksum(before, rows);
         let one = of(CHECKSUM_START, &[a.clone(), b.clone()]);
         assert_eq!(one, of(CHECKSUM_START, &[a.clone(), b.clone()]));
         for other in [
@@ -95,15 +95,15 @@ mod tests {
             of(
                 CHECKSUM_START,
                 &[
-                    row(RowTable::Users, "a1", ""),
-                    row(RowTable::Users, "b", "2"),
+                    row(SnapshotRowTable::Users, "a1", ""),
+                    row(SnapshotRowTable::Users, "b", "2"),
                 ],
             ),
             of(
                 CHECKSUM_START,
                 &[
-                    row(RowTable::Roles, "a", "1"),
-                    row(RowTable::Users, "b", "2"),
+                    row(SnapshotRowTable::Roles, "a", "1"),
+                    row(SnapshotRowTable::Users, "b", "2"),
                 ],
             ),
         ] {

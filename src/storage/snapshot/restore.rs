@@ -1,9 +1,9 @@
 //! Restores a backup into a new store, for a new cluster.
 
 use super::backup::{BackupError, BackupFile};
-use super::{RawRow, RowTable, SnapshotKey as _};
+use super::{EncodedSnapshotRow, SnapshotRowKey as _, SnapshotRowTable};
 use crate::platform::read_ahead;
-use crate::state::{MemberRecord, Meta};
+use crate::state::{MemberRecord, StateMeta};
 use crate::storage::record::{conf_state, decode_meta, encode_member, encode_meta};
 use crate::storage::row_checksum::{append_checksum, verify_checksum};
 use crate::storage::tables::{MEMBERS, META, STATE_KEY};
@@ -36,7 +36,7 @@ impl Storage {
     ) -> Result<(), RestoreError> {
         self.write_deferred(|tables| {
             tables.begin_staging()?;
-            let rows: Vec<RawRow> = members.iter().map(member_row).collect();
+            let rows: Vec<EncodedSnapshotRow> = members.iter().map(member_row).collect();
             tables.stage(&rows)
         })?;
         let mut restored = None;
@@ -44,7 +44,10 @@ impl Storage {
             || backup.rows().transpose(),
             |rows| {
                 let mut rows = rows?;
-                for row in rows.iter_mut().filter(|row| row.table == RowTable::State) {
+                for row in rows
+                    .iter_mut()
+                    .filter(|row| row.table == SnapshotRowTable::State)
+                {
                     let meta =
                         decode_meta(verify_checksum(META, &STATE_KEY, &row.value)?)?.restored();
                     row.value = append_checksum(META, &STATE_KEY, encode_meta(&meta)).into();
@@ -77,7 +80,7 @@ impl Storage {
     /// snapshot from a leader.
     fn install_restored(
         &self,
-        meta: Meta,
+        meta: StateMeta,
         members: &[(u64, MemberRecord)],
     ) -> Result<(), StorageError> {
         let mut snapshot = SnapshotMetadata::default();
@@ -95,9 +98,9 @@ impl Storage {
     }
 }
 
-fn member_row((id, member): &(u64, MemberRecord)) -> RawRow {
-    RawRow {
-        table: RowTable::Members,
+fn member_row((id, member): &(u64, MemberRecord)) -> EncodedSnapshotRow {
+    EncodedSnapshotRow {
+        table: SnapshotRowTable::Members,
         key: u64::pack(id),
         value: append_checksum(MEMBERS, id, encode_member(member)).into(),
     }

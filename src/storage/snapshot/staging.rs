@@ -2,9 +2,9 @@
 //! transactions. They have no effect until a single transaction installs them in place of the live tables. Startup
 //! removes any staged rows, because an interrupted transfer cannot be resumed.
 
-use super::{RawRow, RowTable, SnapshotKey};
+use super::{EncodedSnapshotRow, SnapshotRowKey, SnapshotRowTable};
 use crate::planted::{Bug, planted};
-use crate::state::{Image, Meta};
+use crate::state::{StateImage, StateMeta};
 use crate::storage::blobs::{BLOB_BYTES_MIN, split};
 use crate::storage::bulk_insert::put_in_order;
 use crate::storage::load::{blobs_in, load_image};
@@ -115,27 +115,27 @@ impl WriteTables<'_> {
     /// # Errors
     /// Returns [`StorageError::NotARow`] if a row has an invalid key or checksum, and [`StorageError::Failed`] on a
     /// disk error.
-    pub(crate) fn stage(&mut self, rows: &[RawRow]) -> Result<(), StorageError> {
+    pub(crate) fn stage(&mut self, rows: &[EncodedSnapshotRow]) -> Result<(), StorageError> {
         for group in rows.chunk_by(|one, other| one.table == other.table) {
             match group[0].table {
-                RowTable::State => self.stage_in(STATE_STAGED, META, group)?,
-                RowTable::Users => self.stage_in(USERS_STAGED, USERS, group)?,
-                RowTable::Roles => self.stage_in(ROLES_STAGED, ROLES, group)?,
-                RowTable::Tokens => self.stage_in(TOKENS_STAGED, TOKENS, group)?,
-                RowTable::Kv => self.stage_versions(group)?,
-                RowTable::Leases => self.stage_in(LEASES_STAGED, LEASES, group)?,
-                RowTable::Members => self.stage_in(MEMBERS_STAGED, MEMBERS, group)?,
-                RowTable::V2 => self.stage_in(V2_STAGED, V2, group)?,
+                SnapshotRowTable::State => self.stage_in(STATE_STAGED, META, group)?,
+                SnapshotRowTable::Users => self.stage_in(USERS_STAGED, USERS, group)?,
+                SnapshotRowTable::Roles => self.stage_in(ROLES_STAGED, ROLES, group)?,
+                SnapshotRowTable::Tokens => self.stage_in(TOKENS_STAGED, TOKENS, group)?,
+                SnapshotRowTable::Kv => self.stage_versions(group)?,
+                SnapshotRowTable::Leases => self.stage_in(LEASES_STAGED, LEASES, group)?,
+                SnapshotRowTable::Members => self.stage_in(MEMBERS_STAGED, MEMBERS, group)?,
+                SnapshotRowTable::V2 => self.stage_in(V2_STAGED, V2, group)?,
             }
         }
         Ok(())
     }
 
-    fn stage_in<K: SnapshotKey>(
+    fn stage_in<K: SnapshotRowKey>(
         &self,
         staged: ChecksummedTable<K>,
         table: ChecksummedTable<K>,
-        rows: &[RawRow],
+        rows: &[EncodedSnapshotRow],
     ) -> Result<(), StorageError> {
         self.health.guard(|| {
             let mut staged = PanicGuard::new(self.transaction.open_table(staged)?);
@@ -151,12 +151,12 @@ impl WriteTables<'_> {
 
     /// Writes key versions of an incoming snapshot to their temporary table, and stores their large values in the blob
     /// file.
-    fn stage_versions(&self, rows: &[RawRow]) -> Result<(), StorageError> {
-        let is_small = |row: &RawRow| row.value.len() < BLOB_BYTES_MIN;
+    fn stage_versions(&self, rows: &[EncodedSnapshotRow]) -> Result<(), StorageError> {
+        let is_small = |row: &EncodedSnapshotRow| row.value.len() < BLOB_BYTES_MIN;
         if rows.iter().all(is_small) {
             return self.stage_in(KV_STAGED, KV, rows);
         }
-        let stored = |row: &RawRow| {
+        let stored = |row: &EncodedSnapshotRow| {
             let key = <(i64, i64)>::unpack(&row.key).ok_or(StorageError::NotARow)?;
             let verified = verify_checksum(KV, &key, &row.value).and_then(split);
             let Ok((None, _)) = verified else {
@@ -165,7 +165,7 @@ impl WriteTables<'_> {
             let version = row.value.slice(..row.value.len() - CHECKSUM_BYTES);
             let version = record::decode_kv(version).map_err(|_| StorageError::NotARow)?;
             let stored = encode_version(&version, &mut self.blobs.borrow_mut())?;
-            Ok(RawRow {
+            Ok(EncodedSnapshotRow {
                 value: append_checksum(KV, &key, stored).into(),
                 ..row.clone()
             })
@@ -196,7 +196,10 @@ impl WriteTables<'_> {
     /// # Errors
     /// Returns [`StorageError::Corrupt`] if the received state cannot be read or does not match `snapshot`. The caller
     /// must then drop the transaction.
-    pub(crate) fn install(&mut self, snapshot: &SnapshotMetadata) -> Result<Image, StorageError> {
+    pub(crate) fn install(
+        &mut self,
+        snapshot: &SnapshotMetadata,
+    ) -> Result<StateImage, StorageError> {
         let meta = self.swap_in_staged(snapshot)?;
         let read = || load_image(self.transaction, meta, &mut Vec::new());
         let read = self.health.guard(read);
@@ -218,7 +221,7 @@ impl WriteTables<'_> {
     pub(in crate::storage) fn swap_in_staged(
         &mut self,
         snapshot: &SnapshotMetadata,
-    ) -> Result<Meta, StorageError> {
+    ) -> Result<StateMeta, StorageError> {
         // An open table can be neither renamed nor deleted.
         (self.meta, self.log, self.kv) = (None, None, None);
         let state = self.staged_state()?;

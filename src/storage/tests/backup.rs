@@ -1,23 +1,27 @@
 //! Tests of backup and restore: a restored cluster has the state that was backed up.
 
-use super::{IDENTITY, SharedMemory, apply, ops};
+use super::{IDENTITY, SharedMemoryBackend, apply, ops};
 use crate::bolt::{PageWriter, TreeBuilder};
 use crate::pb::mvccpb;
 use crate::state::v2;
 use crate::state::{
-    DeleteRange, Image, KvRevision, LeaseGrant, LeaseRecord, Meta, Op, PasswordHash, Permission,
-    PermissionKind, Put, RawRange, State, UserAdd, UserRecord, Values as _, merge_role_rows,
+    DeleteRange, KvRevision, LeaseGrant, LeaseRecord, Op, PasswordHash, Permission, PermissionKind,
+    Put, RawRange, State, StateImage, StateMeta, UserAdd, UserRecord, ValueSource as _,
+    merge_role_rows,
 };
-use crate::storage::{Backup, BackupError, BackupFile, Storage};
+use crate::storage::{BackupError, BackupFile, BackupStream, Storage};
 use bytes::Bytes;
 use prost::Message as _;
 use std::collections::BTreeMap;
 use std::io::Cursor;
 
-fn new_store() -> (Storage, Image) {
-    let (store, journal) = (SharedMemory::default(), SharedMemory::default());
+fn new_store() -> (Storage, StateImage) {
+    let (store, journal) = (
+        SharedMemoryBackend::default(),
+        SharedMemoryBackend::default(),
+    );
     let (storage, loaded) =
-        Storage::open(store, journal, SharedMemory::default(), &IDENTITY, 0).unwrap();
+        Storage::open(store, journal, SharedMemoryBackend::default(), &IDENTITY, 0).unwrap();
     (storage, loaded.image)
 }
 
@@ -72,10 +76,10 @@ fn history() -> Vec<Op> {
 }
 
 #[test]
-fn restore_recovers_everything_except_tokens_members_and_v2() {
+fn backup_restore_recovers_everything_except_tokens_members_and_v2_data() {
     let (storage, image) = new_store();
     let before = apply(&storage, image, history()).image();
-    let mut backup = Backup::new(storage.snapshot().unwrap()).unwrap();
+    let mut backup = BackupStream::new(storage.snapshot().unwrap()).unwrap();
     let (mut file, length) = (Vec::new(), backup.left());
     while let Some(piece) = backup.read().unwrap() {
         assert!(!piece.is_empty());
@@ -88,7 +92,7 @@ fn restore_recovers_everything_except_tokens_members_and_v2() {
     let file = BackupFile::open(Cursor::new(file)).unwrap();
     restored.restore(file, IDENTITY.members).unwrap();
     let after = restored.image().unwrap();
-    let Meta {
+    let StateMeta {
         auth_revision,
         applied_index,
         ..
@@ -113,8 +117,8 @@ fn restore_recovers_everything_except_tokens_members_and_v2() {
         merge_role_rows(after.roles.clone()),
         merge_role_rows(before.roles)
     );
-    let expected = Image {
-        meta: Meta {
+    let expected = StateImage {
+        meta: StateMeta {
             generation: after.meta.generation,
             digest: after.meta.digest,
             ..before.meta.restored()
@@ -126,7 +130,7 @@ fn restore_recovers_everything_except_tokens_members_and_v2() {
         members: IDENTITY.members.iter().cloned().collect(),
         history: before.history,
         // Like etcd's snapshots, a backup has no v2 data.
-        v2: v2::Image::default(),
+        v2: v2::V2StateImage::default(),
     };
     assert_eq!(after, expected);
     let values = |storage: &Storage| {

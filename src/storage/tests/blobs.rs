@@ -2,7 +2,7 @@
 
 use super::journal::MemberFiles;
 use super::{append, entries};
-use crate::state::{KvRecord, KvRevision, Meta, Values as _, Write};
+use crate::state::{KvRecord, KvRevision, StateMeta, StoreWrite, ValueSource as _};
 use crate::storage::blobs::{BLOB_BYTES_MIN, BY_REFERENCE_BYTES_MIN};
 use crate::storage::{Durability, SnapshotCursor as SnapshotPlace, Storage, StorageError};
 use bytes::Bytes;
@@ -17,7 +17,7 @@ fn at(main: i64) -> KvRevision {
 
 /// Returns a large log entry whose data contains a value from byte 10 on. Also returns the write that applying the
 /// entry produces.
-fn put(index: u64, fill: u8) -> (Entry, Write) {
+fn put(index: u64, fill: u8) -> (Entry, StoreWrite) {
     let mut data = vec![fill; LARGE + 20];
     data[..10].fill(0);
     let data = Bytes::from(data);
@@ -33,22 +33,22 @@ fn put(index: u64, fill: u8) -> (Entry, Write) {
         ..Entry::default()
     };
     let main = i64::try_from(index).unwrap() + 1;
-    (entry, Write::Kv(at(main), version))
+    (entry, StoreWrite::Kv(at(main), version))
 }
 
 /// Appends a large log entry at `index` and returns the write that applying it produces.
-pub(super) fn append_put(storage: &Storage, index: u64) -> Write {
+pub(super) fn append_put(storage: &Storage, index: u64) -> StoreWrite {
     let (entry, write) = put(index, u8::try_from(index).unwrap());
     append(storage, &[entry], index - 1, index - 1);
     write
 }
 
-pub(super) fn apply(storage: &Storage, writes: &[Write], index: u64) {
-    let meta = Meta {
+pub(super) fn apply(storage: &Storage, writes: &[StoreWrite], index: u64) {
+    let meta = StateMeta {
         applied_index: index,
         applied_term: 1,
         kv_revision: i64::try_from(index).unwrap() + 1,
-        ..Meta::default()
+        ..StateMeta::default()
     };
     storage.buffer_writes(writes);
     let hard_state = HardState {
@@ -71,7 +71,7 @@ fn used(files: &MemberFiles) -> usize {
 }
 
 #[test]
-fn entry_and_value_share_one_blob_within_and_across_transactions() {
+fn log_entry_and_its_value_share_one_blob_even_across_transactions() {
     for stored_between in [false, true] {
         let files = MemberFiles::default();
         let (storage, _) = files.open();
@@ -101,7 +101,7 @@ fn blob_space_is_reused_only_after_its_readers_are_gone() {
         append(&storage, &[entry], index - 1, index - 1);
         let mut writes = vec![write];
         if index > 1 {
-            writes.push(Write::KvGone(at(i64::try_from(index).unwrap())));
+            writes.push(StoreWrite::KvGone(at(i64::try_from(index).unwrap())));
         }
         apply(&storage, &writes, index);
         if index == 20 {
@@ -124,7 +124,7 @@ fn blob_space_is_reused_only_after_its_readers_are_gone() {
     for index in 201..=400 {
         let (entry, write) = put(index, 3);
         append(&storage, &[entry], index - 1, index - 1);
-        let removed = Write::KvGone(at(i64::try_from(index).unwrap()));
+        let removed = StoreWrite::KvGone(at(i64::try_from(index).unwrap()));
         apply(&storage, &[write, removed], index);
         let transaction = storage.begin(Durability::Synced).unwrap();
         let removed = index - 5..index - 4;
@@ -203,7 +203,7 @@ fn defragmentation_shrinks_the_blob_file() {
     let main = |index: u64| i64::try_from(index).unwrap() + 1;
     let removed = (1..=100).filter(|index| index % 10 != 0);
     let removed: Vec<_> = removed
-        .map(|index| Write::KvGone(at(main(index))))
+        .map(|index| StoreWrite::KvGone(at(main(index))))
         .collect();
     apply(&storage, &removed, 100);
     let transaction = storage.begin(Durability::Synced).unwrap();
@@ -234,7 +234,7 @@ fn defragmentation_shrinks_the_blob_file() {
 /// The applied value refers to the blob of its log entry instead of being written again, and defragmentation moves that
 /// blob before the entry is applied.
 #[test]
-fn entry_applied_after_defragmentation_keeps_its_value() {
+fn log_entry_applied_after_defragmentation_keeps_its_value() {
     let files = MemberFiles::default();
     let (storage, _) = files.open();
     let mut writes = Vec::new();
@@ -245,7 +245,7 @@ fn entry_applied_after_defragmentation_keeps_its_value() {
     }
     let last = writes.pop().unwrap();
     apply(&storage, &writes, 19);
-    let removed: Vec<_> = (2..=20).map(|main| Write::KvGone(at(main))).collect();
+    let removed: Vec<_> = (2..=20).map(|main| StoreWrite::KvGone(at(main))).collect();
     apply(&storage, &removed, 19);
     let transaction = storage.begin(Durability::Synced).unwrap();
     transaction.tables().truncate(1..20, 1).unwrap();
@@ -266,7 +266,7 @@ fn entry_applied_after_defragmentation_keeps_its_value() {
 }
 
 #[test]
-fn entries_overwritten_during_replay_are_released_only_once() {
+fn blobs_of_log_entries_overwritten_during_journal_replay_are_freed_once() {
     let files = MemberFiles::default();
     let (storage, _) = files.open();
     append(&storage, &entries(1..=6, 1), 0, 0);
@@ -285,7 +285,7 @@ fn entries_overwritten_during_replay_are_released_only_once() {
 }
 
 #[test]
-fn journal_refers_to_large_batches_in_the_blob_file() {
+fn journal_holds_blob_references_instead_of_data_for_large_batches() {
     let files = MemberFiles::default();
     let (storage, _) = files.open();
     let count = (BY_REFERENCE_BYTES_MIN / LARGE + 1) as u64;

@@ -1,6 +1,6 @@
 //! Tests of the write-ahead log (journal): replay recovers what the store loses in a crash.
 
-use super::{IDENTITY, SharedMemory, append, entries};
+use super::{IDENTITY, SharedMemoryBackend, append, entries};
 use crate::storage::{Durability, LoadedStore, Storage, StorageError};
 use raft::eraftpb::{Entry, HardState};
 use redb::StorageBackend as _;
@@ -36,7 +36,7 @@ impl MemberFiles {
 /// An in-memory file that keeps only its synced contents in a crash.
 #[derive(Clone, Debug, Default)]
 pub(super) struct CrashableFile {
-    visible: SharedMemory,
+    visible: SharedMemoryBackend,
     synced: std::sync::Arc<std::sync::Mutex<Vec<u8>>>,
 }
 
@@ -50,7 +50,7 @@ impl CrashableFile {
     /// Returns a copy with only the synced contents, as after a power cut.
     fn crashed(&self) -> CrashableFile {
         let synced = self.synced.lock().unwrap().clone();
-        let view = SharedMemory::default();
+        let view = SharedMemoryBackend::default();
         view.set_len(synced.len() as u64).unwrap();
         view.write(0, &synced).unwrap();
         CrashableFile {
@@ -137,7 +137,7 @@ fn cleanly_closed_store_replays_entries_that_are_only_in_the_journal() {
 }
 
 #[test]
-fn journal_ends_at_a_torn_record_or_an_earlier_generation() {
+fn journal_replay_stops_at_a_torn_record_or_one_from_before_the_last_sync() {
     let files = MemberFiles::default();
     let (storage, _) = files.open();
     for index in 1..=4 {
@@ -160,7 +160,7 @@ fn journal_ends_at_a_torn_record_or_an_earlier_generation() {
 }
 
 #[test]
-fn journal_declines_entries_that_overflow_the_write_buffer() {
+fn journal_append_is_skipped_if_entries_would_overflow_the_write_buffer() {
     let (storage, _) = MemberFiles::default().open();
     let many = entries(1..=513, 1);
     assert_eq!(
@@ -180,7 +180,7 @@ fn journal_declines_entries_that_overflow_the_write_buffer() {
 }
 
 #[test]
-fn startup_transaction_does_not_mask_a_lost_commit() {
+fn transaction_made_at_startup_does_not_hide_a_lost_journal_record() {
     let files = MemberFiles::default();
     let (storage, _) = files.open();
     let newest = journaled(&storage, &entries(1..=1, 1), 1);
@@ -195,7 +195,7 @@ fn startup_transaction_does_not_mask_a_lost_commit() {
 }
 
 #[test]
-fn damaged_record_followed_by_valid_ones_is_corruption() {
+fn damaged_journal_record_followed_by_valid_ones_is_reported_as_corrupt() {
     let files = MemberFiles::default();
     let (storage, _) = files.open();
     for index in 1..=4 {

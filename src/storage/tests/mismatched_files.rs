@@ -58,7 +58,7 @@ fn journal_older_or_newer_than_the_store_is_rejected() {
 }
 
 #[test]
-fn outdated_journal_without_records_is_detected_by_its_mark() {
+fn outdated_copy_of_journal_is_detected_even_if_it_has_no_records() {
     let mut files = MemberFiles::default();
     let mut copies = Vec::new();
     for _ in 0..3 {
@@ -75,7 +75,7 @@ fn outdated_journal_without_records_is_detected_by_its_mark() {
 }
 
 #[test]
-fn journal_behind_a_cleanly_closed_store_is_rejected() {
+fn journal_older_than_a_cleanly_closed_store_is_rejected() {
     let files = MemberFiles::default();
     let (storage, _) = files.open();
     journaled(&storage, &entries(1..=1, 1), 1);
@@ -121,7 +121,7 @@ fn blob_file_older_than_the_store_is_rejected() {
 /// The first record is long enough to overwrite the marker that identifies the journal's store. If the record is then
 /// torn, startup needs that marker to accept the journal.
 #[test]
-fn torn_first_record_does_not_destroy_the_generation_mark() {
+fn journal_is_still_accepted_after_its_long_first_record_is_torn() {
     let files = MemberFiles::default();
     let (storage, _) = files.open();
     let transaction = storage.begin(Durability::Journaled).unwrap();

@@ -13,9 +13,9 @@ use super::tables::FORMAT_KEY;
 use super::{Durability, LoadedStore, Storage, StorageError, StoreIdentity};
 use crate::platform::Disk;
 use crate::state::{
-    Authenticate, Caller, Command, Image, KvRecord, KvRevision, MemberRecord, Op, PasswordHash,
-    Permission, PermissionKind, Put, RawRange, State, TokenKind, TokenLimits, UserAdd, Values as _,
-    Version, Write, v2,
+    Authenticate, Caller, Command, KvRecord, KvRevision, MemberRecord, Op, PasswordHash,
+    Permission, PermissionKind, Put, RawRange, State, StateImage, StoreWrite, TokenKind,
+    TokenLimits, UserAdd, ValueSource as _, Version, v2,
 };
 use bytes::Bytes;
 use raft::eraftpb::{Entry, HardState};
@@ -93,15 +93,15 @@ fn append(storage: &Storage, new: &[Entry], last_index: u64, commit: u64) {
 }
 
 #[test]
-fn new_store_contains_only_its_founding_members() {
+fn new_store_is_empty_except_for_the_initial_cluster_members() {
     let dir = TempStore::new();
     for _ in 0..2 {
         let (_, loaded) = dir.open();
         assert_eq!(loaded.conf_state.voters, [1, 2, 3]);
         assert_eq!((loaded.first_index, loaded.last_index), (1, 0));
-        let image = Image {
+        let image = StateImage {
             members: IDENTITY.members.iter().cloned().collect(),
-            ..Image::default()
+            ..StateImage::default()
         };
         assert_eq!(loaded.image, image);
     }
@@ -173,7 +173,7 @@ fn store_is_recognised_by_member_name_or_url_after_cluster_grows() {
 }
 
 #[test]
-fn newer_format_is_rejected_before_the_owner_is_checked() {
+fn newer_store_format_is_reported_before_a_cluster_id_mismatch() {
     let dir = TempStore::new();
     let (storage, _) = dir.open();
     let transaction = storage.begin(Durability::Synced).unwrap();
@@ -216,7 +216,7 @@ fn conflicting_log_tail_is_replaced() {
 }
 
 #[test]
-fn entries_respects_size_limit_but_returns_at_least_one() {
+fn reading_log_entries_respects_size_limit_but_returns_at_least_one() {
     let dir = TempStore::new();
     let (storage, _) = dir.open();
     append(&storage, &entries(1..=6, 1), 0, 0);
@@ -249,10 +249,10 @@ fn truncate(storage: &Storage, indices: std::ops::Range<u64>, term: u64) {
 }
 
 fn apply_up_to(storage: &Storage, index: u64, term: u64) {
-    let meta = crate::state::Meta {
+    let meta = crate::state::StateMeta {
         applied_index: index,
         applied_term: term,
-        ..crate::state::Meta::default()
+        ..crate::state::StateMeta::default()
     };
     let transaction = storage.begin(Durability::Synced).unwrap();
     transaction.tables().put_state(&meta).unwrap();
@@ -260,7 +260,7 @@ fn apply_up_to(storage: &Storage, index: u64, term: u64) {
 }
 
 #[test]
-fn truncated_log_reopens_with_the_term_of_the_previous_entry() {
+fn term_of_last_truncated_log_entry_survives_reopening_the_store() {
     let dir = TempStore::new();
     let (storage, _) = dir.open();
     append(&storage, &entries(1..=3, 1), 0, 3);
@@ -278,7 +278,7 @@ fn truncated_log_reopens_with_the_term_of_the_previous_entry() {
 }
 
 #[test]
-fn log_starting_after_the_applied_index_is_corrupt() {
+fn store_whose_log_starts_after_the_applied_index_is_corrupt() {
     let dir = TempStore::new();
     let (storage, _) = dir.open();
     append(&storage, &entries(1..=6, 1), 0, 6);
@@ -306,7 +306,7 @@ fn commit_index_beyond_the_log_is_corrupt() {
 
 /// Appends and applies `ops`, all of which must succeed, to a store with an empty log. Everything is durable
 /// afterwards.
-fn apply(storage: &Storage, image: Image, ops: Vec<Op>) -> State {
+fn apply(storage: &Storage, image: StateImage, ops: Vec<Op>) -> State {
     let mut state = State::restore(image);
     let count = ops.len() as u64;
     append(storage, &entries(1..=count, 1), 0, count);
@@ -401,13 +401,13 @@ fn ops() -> Vec<Op> {
             prefix_hash: [9; 32],
             limits: TokenLimits::default(),
         }),
-        v2_write(v2::Method::Put, "/a/b"),
-        v2_write(v2::Method::Put, "/c"),
-        v2_write(v2::Method::Delete, "/c"),
+        v2_write(v2::V2WriteMethod::Put, "/a/b"),
+        v2_write(v2::V2WriteMethod::Put, "/c"),
+        v2_write(v2::V2WriteMethod::Delete, "/c"),
     ]
 }
 
-fn v2_write(method: v2::Method, path: &str) -> Op {
+fn v2_write(method: v2::V2WriteMethod, path: &str) -> Op {
     let path = v2::Path::new(path).unwrap();
     Op::V2(Box::new(v2::Command {
         caller: v2::Caller::Guest,
@@ -430,11 +430,11 @@ fn v2_table_is_created_only_by_the_first_v2_write() {
         .unwrap();
     assert!(
         rows.iter()
-            .all(|row| row.table != super::part::RowTable::V2)
+            .all(|row| row.table != super::part::SnapshotRowTable::V2)
     );
     assert_eq!(storage.image().unwrap(), state.image());
     let before = tables();
-    let row = Write::V2(v2::Row::Meta(v2::Meta::default()));
+    let row = StoreWrite::V2(v2::V2Row::Meta(v2::V2StateMeta::default()));
     storage
         .write_deferred(|tables| tables.put_writes(&[row]))
         .unwrap();
@@ -505,7 +505,7 @@ fn store_without_magic_number_is_rejected_not_recreated() {
 }
 
 #[test]
-fn oversized_journal_is_rejected_without_being_read() {
+fn oversized_journal_file_is_rejected_without_being_read() {
     let dir = TempStore::new();
     drop(dir.open());
     let journal = dir.file().with_extension("journal");
@@ -520,9 +520,9 @@ fn oversized_journal_is_rejected_without_being_read() {
 
 /// An in-memory backend that a test can modify while the store has it open.
 #[derive(Clone, Debug, Default)]
-struct SharedMemory(std::sync::Arc<redb::backends::InMemoryBackend>);
+struct SharedMemoryBackend(std::sync::Arc<redb::backends::InMemoryBackend>);
 
-impl SharedMemory {
+impl SharedMemoryBackend {
     /// Flips one bit in every occurrence of `needle`.
     fn corrupt(&self, needle: &[u8]) {
         let mut bytes = vec![0; usize::try_from(self.0.len().unwrap()).unwrap()];
@@ -534,7 +534,7 @@ impl SharedMemory {
     }
 }
 
-impl redb::StorageBackend for SharedMemory {
+impl redb::StorageBackend for SharedMemoryBackend {
     fn len(&self) -> std::io::Result<u64> {
         self.0.len()
     }
@@ -557,11 +557,14 @@ impl redb::StorageBackend for SharedMemory {
 }
 
 #[test]
-fn row_corrupted_after_open_fails_the_read_and_is_reported() {
-    let (memory, blobs) = (SharedMemory::default(), SharedMemory::default());
+fn row_corrupted_while_store_is_open_fails_the_read_and_is_reported() {
+    let (memory, blobs) = (
+        SharedMemoryBackend::default(),
+        SharedMemoryBackend::default(),
+    );
     let (storage, _) = Storage::open(
         memory.clone(),
-        SharedMemory::default(),
+        SharedMemoryBackend::default(),
         blobs.clone(),
         &IDENTITY,
         0,
@@ -580,8 +583,12 @@ fn row_corrupted_after_open_fails_the_read_and_is_reported() {
         value: Bytes::from(vec![1; 3000]),
         ..KvRecord::default()
     };
-    let mut writes = vec![Write::Kv(at, version.clone())];
-    writes.extend(others.clone().map(|other| Write::Kv(other, large.clone())));
+    let mut writes = vec![StoreWrite::Kv(at, version.clone())];
+    writes.extend(
+        others
+            .clone()
+            .map(|other| StoreWrite::Kv(other, large.clone())),
+    );
     let transaction = storage.begin(Durability::Synced).unwrap();
     transaction.tables().put_writes(&writes).unwrap();
     transaction.commit().unwrap();

@@ -2,12 +2,12 @@
 //! and the results of applying them then wait in the in-memory write buffer for the next transaction.
 
 use crate::pb::gatehousepb as pb;
-use crate::state::{Meta, Write};
+use crate::state::{StateMeta, StoreWrite};
 use crate::storage::blobs::{BlobRef, should_journal_by_reference};
 use crate::storage::entry::entry_row;
 use crate::storage::reader::KvTableView;
 use crate::storage::transaction::encode_raft;
-use crate::storage::{Durability, Reader, Storage, StorageError, record};
+use crate::storage::{Durability, KvValueReader, Storage, StorageError, record};
 use bytes::Bytes;
 use raft::eraftpb::{Entry, HardState};
 use std::sync::Arc;
@@ -70,7 +70,7 @@ impl Storage {
 
     /// Buffers the writes of an applied log entry. Readers created afterwards see them immediately, and the next
     /// transaction stores them. Call [`Storage::buffer_applied_state`] before that transaction begins.
-    pub(crate) fn buffer_writes(&self, writes: &[Write]) {
+    pub(crate) fn buffer_writes(&self, writes: &[StoreWrite]) {
         let bytes = self.shared.write_buffer().add_writes(writes);
         self.shared.kv_bytes.fetch_add(bytes, Ordering::Relaxed);
     }
@@ -83,7 +83,7 @@ impl Storage {
     /// Returns [`StorageError::Failed`] on a disk error.
     pub(crate) fn buffer_applied_state(
         &self,
-        meta: Option<Meta>,
+        meta: Option<StateMeta>,
         hard_state: &HardState,
     ) -> Result<bool, StorageError> {
         let mut buffer = self.shared.write_buffer();
@@ -125,7 +125,7 @@ impl Storage {
     ///
     /// # Errors
     /// Returns [`StorageError::Failed`] on a disk error.
-    pub(crate) fn reader(&self) -> Result<Reader, StorageError> {
+    pub(crate) fn reader(&self) -> Result<KvValueReader, StorageError> {
         let mut buffer = self.shared.write_buffer();
         let stored = match &buffer.table_view {
             Some(stored) => Arc::clone(stored),
@@ -137,6 +137,6 @@ impl Storage {
             }
         };
         let versions = buffer.versions.clone();
-        Ok(Reader::new(stored, versions, self.health.clone()))
+        Ok(KvValueReader::new(stored, versions, self.health.clone()))
     }
 }

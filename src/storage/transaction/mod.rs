@@ -3,7 +3,7 @@
 mod buffered_writes;
 mod replay;
 
-use super::blobs::{BlobChange, BlobFile, join, should_journal_by_reference, split};
+use super::blobs::{BlobChangeSet, BlobFile, join, should_journal_by_reference, split};
 use super::bulk_insert::put_in_order;
 use super::entry::entry_row;
 use super::journal::{Journal, WriteBuffer};
@@ -18,7 +18,7 @@ use super::version::{encode_version, size_of_version};
 use super::{StorageError, StoreIdentity, record};
 use crate::pb::gatehousepb as pb;
 use crate::planted::{Bug, planted};
-use crate::state::{Meta, Version, Write};
+use crate::state::{StateMeta, StoreWrite, Version};
 use crate::wire::row_to_bytes;
 use raft::eraftpb::{Entry, HardState};
 use redb::{Database, Table, WriteTransaction};
@@ -42,7 +42,7 @@ pub(crate) enum Durability {
 }
 
 /// An open write transaction of the store. Dropping it rolls it back.
-pub(crate) struct Transaction {
+pub(crate) struct StoreTransaction {
     inner: PanicGuard<WriteTransaction>,
     durability: Durability,
     /// The journal record being built, used only with `Durability::Journaled`.
@@ -50,7 +50,7 @@ pub(crate) struct Transaction {
     /// Total size in bytes of all key versions, including the changes of this transaction.
     kv_bytes: Cell<u64>,
     /// The changes that this transaction makes to the blob file.
-    blobs: RefCell<BlobChange>,
+    blobs: RefCell<BlobChangeSet>,
     /// The applied index that this transaction stores, if any.
     applied: Cell<Option<u64>>,
     shared: SharedWriteState,
@@ -90,13 +90,13 @@ impl SharedWriteState {
     }
 }
 
-impl Transaction {
+impl StoreTransaction {
     pub(super) fn begin(
         database: &Database,
         durability: Durability,
         shared: SharedWriteState,
         health: StoreHealth,
-    ) -> Result<Transaction, StorageError> {
+    ) -> Result<StoreTransaction, StorageError> {
         let mut inner = PanicGuard::new(database.begin_write()?);
         let is_full = shared.is_sync_due();
         let durability = match durability {
@@ -110,7 +110,7 @@ impl Transaction {
         // Subtract the buffered versions, because they are counted again when they are stored.
         let buffered_bytes = shared.write_buffer().kv_bytes;
         let kv_bytes = Cell::new(shared.kv_bytes.load(Ordering::Relaxed) - buffered_bytes);
-        let transaction = Transaction {
+        let transaction = StoreTransaction {
             inner,
             durability,
             record: RefCell::default(),
@@ -134,7 +134,7 @@ impl Transaction {
         tables.put_write_buffer(&self.shared.write_buffer())
     }
 
-    /// Returns a handle for writing to the tables. Drop the handle before calling [`Transaction::commit`].
+    /// Returns a handle for writing to the tables. Drop the handle before calling [`StoreTransaction::commit`].
     pub(crate) fn tables(&self) -> WriteTables<'_> {
         WriteTables {
             transaction: &self.inner,
@@ -171,7 +171,7 @@ impl Transaction {
         };
         tables.put_number(JOURNALED_KEY, journaled)?;
         drop(tables);
-        let Transaction {
+        let StoreTransaction {
             inner,
             durability,
             record,
@@ -216,7 +216,7 @@ pub(crate) struct WriteTables<'t> {
     record: Option<&'t RefCell<pb::JournalRecord>>,
     /// Total size in bytes of all key versions.
     pub(super) kv_bytes: &'t Cell<u64>,
-    pub(super) blobs: &'t RefCell<BlobChange>,
+    pub(super) blobs: &'t RefCell<BlobChangeSet>,
     applied: &'t Cell<Option<u64>>,
     pub(super) health: &'t StoreHealth,
     pub(super) meta: Option<GuardedTable<'t, &'static str>>,
@@ -233,9 +233,9 @@ impl<'t> WriteTables<'t> {
         self.put_number(STORE_ID_KEY, identity.new_store_id)?;
         self.put_number(FIRST_INDEX_KEY, 1)?;
         self.put_hard_state(&HardState::default())?;
-        self.put_state(&Meta {
+        self.put_state(&StateMeta {
             version: identity.version,
-            ..Meta::default()
+            ..StateMeta::default()
         })?;
         // Opening a table for writing creates it, and readers rely on these tables existing.
         self.health.guard(|| {
@@ -272,7 +272,7 @@ impl<'t> WriteTables<'t> {
     }
 
     /// Stores the state machine's metadata, including the applied index.
-    pub(crate) fn put_state(&mut self, meta: &Meta) -> Result<(), StorageError> {
+    pub(crate) fn put_state(&mut self, meta: &StateMeta) -> Result<(), StorageError> {
         self.applied.set(Some(meta.applied_index));
         self.put_meta_row(STATE_KEY, &record::encode_meta(meta))
     }
@@ -341,12 +341,12 @@ impl<'t> WriteTables<'t> {
     }
 
     /// Stores the writes of applied entries, in order.
-    pub(crate) fn put_writes(&mut self, writes: &[Write]) -> Result<(), StorageError> {
+    pub(crate) fn put_writes(&mut self, writes: &[StoreWrite]) -> Result<(), StorageError> {
         self.put_versions(writes)?;
         for write in writes {
             match write {
-                Write::Kv(..) => {} // Already stored by `put_versions`.
-                Write::KvGone(at) => {
+                StoreWrite::Kv(..) => {} // Already stored by `put_versions`.
+                StoreWrite::KvGone(at) => {
                     self.health.guard(|| {
                         let table = get_or_open(&mut self.kv, KV, self.transaction)?;
                         let key = (at.main, at.sub);
@@ -356,26 +356,26 @@ impl<'t> WriteTables<'t> {
                         Ok(())
                     })?;
                 }
-                Write::User(name, user) => {
+                StoreWrite::User(name, user) => {
                     let row = user.as_ref().map(record::encode_user);
                     self.put_row(USERS, &name.as_str(), row)?;
                 }
-                Write::Role(name, permissions) => {
+                StoreWrite::Role(name, permissions) => {
                     let row = permissions.as_deref().map(record::encode_role);
                     self.put_row(ROLES, &name.as_str(), row)?;
                 }
-                Write::Lease(id, lease) => {
+                StoreWrite::Lease(id, lease) => {
                     let row = lease.as_ref().map(record::encode_lease);
                     self.put_row(LEASES, id, row)?;
                 }
-                Write::Member(id, member) => {
+                StoreWrite::Member(id, member) => {
                     self.put_row(MEMBERS, id, Some(record::encode_member(member)))?;
                 }
-                Write::V2(row) => {
+                StoreWrite::V2(row) => {
                     let (key, row) = row_to_bytes(row);
                     self.put_row(V2, &&key[..], row)?;
                 }
-                Write::Token(key, token) => {
+                StoreWrite::Token(key, token) => {
                     let row = token.as_ref().map(record::encode_token);
                     self.put_row(TOKENS, &&record::encode_token_key(key)[..], row)?;
                 }
@@ -385,13 +385,13 @@ impl<'t> WriteTables<'t> {
     }
 
     /// Stores the key versions in `writes`.
-    fn put_versions(&mut self, writes: &[Write]) -> Result<(), StorageError> {
-        let is_version = |write: &Write| matches!(write, Write::Kv(..));
+    fn put_versions(&mut self, writes: &[StoreWrite]) -> Result<(), StorageError> {
+        let is_version = |write: &StoreWrite| matches!(write, StoreWrite::Kv(..));
         if !writes.iter().any(is_version) {
             return Ok(());
         }
         let versions = writes.iter().filter_map(|write| match write {
-            Write::Kv(at, version) => Some(((at.main, at.sub), version)),
+            StoreWrite::Kv(at, version) => Some(((at.main, at.sub), version)),
             _ => None,
         });
         let rows = versions.map(|(key, version)| {
@@ -442,7 +442,7 @@ impl<'t> WriteTables<'t> {
 
 /// Releases the blob that a removed row of the `log` table refers to. If the row is damaged, the blob stays allocated
 /// until the member restarts.
-pub(super) fn release_entry_blob(blobs: &RefCell<BlobChange>, index: u64, row: &[u8]) {
+pub(super) fn release_entry_blob(blobs: &RefCell<BlobChangeSet>, index: u64, row: &[u8]) {
     let row = verify_checksum(LOG, &index, row).and_then(split);
     if let Ok((Some(blob), _)) = row {
         blobs.borrow_mut().free(blob);
@@ -451,7 +451,7 @@ pub(super) fn release_entry_blob(blobs: &RefCell<BlobChange>, index: u64, row: &
 
 /// Releases the blob of a removed key version, and subtracts the version's size from `kv_bytes`.
 pub(super) fn release_version(
-    blobs: &RefCell<BlobChange>,
+    blobs: &RefCell<BlobChangeSet>,
     kv_bytes: &Cell<u64>,
     key: (i64, i64),
     row: &[u8],

@@ -64,7 +64,7 @@ fn protos() -> BTreeMap<String, BTreeSet<String>> {
 }
 
 #[test]
-fn version_table_lists_every_field_that_an_entry_can_contain() {
+fn every_protobuf_field_of_a_log_entry_has_a_minimum_cluster_version() {
     let protos = protos();
     let mut listed: BTreeMap<&str, BTreeSet<String>> = BTreeMap::new();
     for (_, name, fields) in FIELD_VERSIONS {
@@ -105,7 +105,7 @@ fn version_for(op: Op) -> Version {
 }
 
 #[test]
-fn entry_requires_the_version_of_its_newest_field() {
+fn log_entry_requires_the_cluster_version_of_its_newest_field() {
     let put = Put {
         key: "k".into(),
         value: "v".into(),

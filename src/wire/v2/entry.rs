@@ -5,8 +5,8 @@ use crate::pb::gatehousepb as pb;
 use crate::pb::gatehousepb::internal_v2_request::{Caller as PbCaller, Op as PbOp};
 use crate::pb::gatehousepb::v2_auth_write::What;
 use crate::state::v2::{
-    AuthChange, AuthWrite, Caller, Command, Conditions, KeyWrite, Method, Op, Path, RecordChange,
-    RoleChange, UserChange, UserWrite,
+    AuthChange, AuthWrite, Caller, Command, KeyWrite, Op, Path, RecordChange, RoleChange,
+    UserChange, UserWrite, V2WriteConditions, V2WriteMethod,
 };
 use crate::state::{PasswordHash, RoleName, UserName};
 use bytes::Bytes;
@@ -64,9 +64,9 @@ pub(in crate::wire) fn command_from_pb(request: pb::InternalV2Request) -> Option
 
 fn write_to_pb(write: &KeyWrite) -> pb::V2Write {
     let method = match write.method {
-        Method::Put => pb::V2Method::Put,
-        Method::Post => pb::V2Method::Post,
-        Method::Delete => pb::V2Method::Delete,
+        V2WriteMethod::Put => pb::V2Method::Put,
+        V2WriteMethod::Post => pb::V2Method::Post,
+        V2WriteMethod::Delete => pb::V2Method::Delete,
     };
     pb::V2Write {
         method: method as i32,
@@ -85,9 +85,9 @@ fn write_to_pb(write: &KeyWrite) -> pb::V2Write {
 
 fn write_from_pb(write: pb::V2Write) -> Option<KeyWrite> {
     let method = match pb::V2Method::try_from(write.method).ok()? {
-        pb::V2Method::Put => Method::Put,
-        pb::V2Method::Post => Method::Post,
-        pb::V2Method::Delete => Method::Delete,
+        pb::V2Method::Put => V2WriteMethod::Put,
+        pb::V2Method::Post => V2WriteMethod::Post,
+        pb::V2Method::Delete => V2WriteMethod::Delete,
     };
     Some(KeyWrite {
         method,
@@ -98,7 +98,7 @@ fn write_from_pb(write: pb::V2Write) -> Option<KeyWrite> {
         recursive: write.recursive,
         expires: write.expires,
         refresh: write.refresh,
-        conditions: Conditions {
+        conditions: V2WriteConditions {
             exists: write.previous_exists,
             value: write.previous_value,
             index: write.previous_index,

@@ -2,29 +2,31 @@
 //! row.
 
 use crate::pb::gatehousepb as pb;
-use crate::state::v2::{Action, Content, Event, Meta, Node, Path, Role, Row, User};
+use crate::state::v2::{
+    Path, Role, User, V2EventAction, V2KeyEvent, V2NodeContent, V2Row, V2StateMeta, V2TreeNode,
+};
 use crate::state::{PasswordHash, RoleName, UserName};
 use bytes::Bytes;
 use prost::Message as _;
 
 /// Encodes a v2 row as a key and a value. The value is `None` if the row is deleted.
-pub(crate) fn row_to_bytes(row: &Row) -> (Vec<u8>, Option<Vec<u8>>) {
+pub(crate) fn row_to_bytes(row: &V2Row) -> (Vec<u8>, Option<Vec<u8>>) {
     let key = |kind: u8, name: &[u8]| [&[kind], name].concat();
     match row {
-        Row::Meta(meta) => (key(b'm', b""), Some(meta_to_pb(meta).encode_to_vec())),
-        Row::Node(path, node) => {
+        V2Row::Meta(meta) => (key(b'm', b""), Some(meta_to_pb(meta).encode_to_vec())),
+        V2Row::Node(path, node) => {
             let node = node.as_ref().map(|node| node_to_pb(node).encode_to_vec());
             (key(b'n', path.as_bytes()), node)
         }
-        Row::User(name, user) => {
+        V2Row::User(name, user) => {
             let user = user.as_ref().map(|user| user_to_pb(user).encode_to_vec());
             (key(b'u', name.as_str().as_bytes()), user)
         }
-        Row::Role(name, role) => {
+        V2Row::Role(name, role) => {
             let role = role.as_ref().map(|role| role_to_pb(role).encode_to_vec());
             (key(b'r', name.as_str().as_bytes()), role)
         }
-        Row::Event(index, event) => {
+        V2Row::Event(index, event) => {
             let event = event
                 .as_ref()
                 .map(|event| event_to_pb(event).encode_to_vec());
@@ -34,33 +36,33 @@ pub(crate) fn row_to_bytes(row: &Row) -> (Vec<u8>, Option<Vec<u8>>) {
 }
 
 /// Decodes a stored v2 row. Returns `None` if the key or value is malformed.
-pub(crate) fn row_from_bytes(key: &[u8], value: &[u8]) -> Option<Row> {
+pub(crate) fn row_from_bytes(key: &[u8], value: &[u8]) -> Option<V2Row> {
     let (kind, name) = key.split_first()?;
     let text = || std::str::from_utf8(name).ok();
     Some(match kind {
-        b'm' => Row::Meta(meta_from_pb(&pb::V2Meta::decode(value).ok()?)),
+        b'm' => V2Row::Meta(meta_from_pb(&pb::V2Meta::decode(value).ok()?)),
         b'n' => {
             let node = node_from_pb(pb::V2Node::decode(value).ok()?);
-            Row::Node(Path::new(name)?, Some(node))
+            V2Row::Node(Path::new(name)?, Some(node))
         }
         b'u' => {
             let user = user_from_pb(pb::V2User::decode(value).ok()?);
-            Row::User(UserName::from(text()?), Some(user))
+            V2Row::User(UserName::from(text()?), Some(user))
         }
         b'r' => {
             let role = role_from_pb(pb::V2Role::decode(value).ok()?);
-            Row::Role(RoleName::from(text()?), Some(role))
+            V2Row::Role(RoleName::from(text()?), Some(role))
         }
         b'e' => {
             let event = event_from_pb(pb::V2Event::decode(value).ok()?)?;
-            Row::Event(u64::from_be_bytes(name.try_into().ok()?), Some(event))
+            V2Row::Event(u64::from_be_bytes(name.try_into().ok()?), Some(event))
         }
         _ => return None,
     })
 }
 
-fn meta_to_pb(meta: &Meta) -> pb::V2Meta {
-    let Meta {
+fn meta_to_pb(meta: &V2StateMeta) -> pb::V2Meta {
+    let V2StateMeta {
         index,
         auth_enabled,
         told_from,
@@ -72,19 +74,19 @@ fn meta_to_pb(meta: &Meta) -> pb::V2Meta {
     }
 }
 
-fn meta_from_pb(meta: &pb::V2Meta) -> Meta {
-    Meta {
+fn meta_from_pb(meta: &pb::V2Meta) -> V2StateMeta {
+    V2StateMeta {
         index: meta.index,
         auth_enabled: meta.auth_enabled,
         told_from: meta.told_from,
     }
 }
 
-fn node_to_pb(node: &Node) -> pb::V2Node {
+fn node_to_pb(node: &V2TreeNode) -> pb::V2Node {
     pb::V2Node {
         value: match &node.content {
-            Content::Value(value) => Some(value.clone()),
-            Content::Directory => None,
+            V2NodeContent::Value(value) => Some(value.clone()),
+            V2NodeContent::Directory => None,
         },
         created: node.created,
         modified: node.modified,
@@ -92,9 +94,11 @@ fn node_to_pb(node: &Node) -> pb::V2Node {
     }
 }
 
-fn node_from_pb(node: pb::V2Node) -> Node {
-    Node {
-        content: node.value.map_or(Content::Directory, Content::Value),
+fn node_from_pb(node: pb::V2Node) -> V2TreeNode {
+    V2TreeNode {
+        content: node
+            .value
+            .map_or(V2NodeContent::Directory, V2NodeContent::Value),
         created: node.created,
         modified: node.modified,
         expires: node.expires,
@@ -141,15 +145,15 @@ pub(super) fn role_from_pb(role: pb::V2Role) -> Role {
     }
 }
 
-fn event_to_pb(event: &Event) -> pb::V2Event {
+fn event_to_pb(event: &V2KeyEvent) -> pb::V2Event {
     let action = match event.action {
-        Action::Set => pb::V2Action::Set,
-        Action::Create => pb::V2Action::Create,
-        Action::Update => pb::V2Action::Update,
-        Action::CompareAndSwap => pb::V2Action::CompareAndSwap,
-        Action::Delete => pb::V2Action::Delete,
-        Action::CompareAndDelete => pb::V2Action::CompareAndDelete,
-        Action::Expire => pb::V2Action::Expire,
+        V2EventAction::Set => pb::V2Action::Set,
+        V2EventAction::Create => pb::V2Action::Create,
+        V2EventAction::Update => pb::V2Action::Update,
+        V2EventAction::CompareAndSwap => pb::V2Action::CompareAndSwap,
+        V2EventAction::Delete => pb::V2Action::Delete,
+        V2EventAction::CompareAndDelete => pb::V2Action::CompareAndDelete,
+        V2EventAction::Expire => pb::V2Action::Expire,
     };
     pb::V2Event {
         action: action as i32,
@@ -159,17 +163,17 @@ fn event_to_pb(event: &Event) -> pb::V2Event {
     }
 }
 
-fn event_from_pb(event: pb::V2Event) -> Option<Event> {
+fn event_from_pb(event: pb::V2Event) -> Option<V2KeyEvent> {
     let action = match pb::V2Action::try_from(event.action).ok()? {
-        pb::V2Action::Set => Action::Set,
-        pb::V2Action::Create => Action::Create,
-        pb::V2Action::Update => Action::Update,
-        pb::V2Action::CompareAndSwap => Action::CompareAndSwap,
-        pb::V2Action::Delete => Action::Delete,
-        pb::V2Action::CompareAndDelete => Action::CompareAndDelete,
-        pb::V2Action::Expire => Action::Expire,
+        pb::V2Action::Set => V2EventAction::Set,
+        pb::V2Action::Create => V2EventAction::Create,
+        pb::V2Action::Update => V2EventAction::Update,
+        pb::V2Action::CompareAndSwap => V2EventAction::CompareAndSwap,
+        pb::V2Action::Delete => V2EventAction::Delete,
+        pb::V2Action::CompareAndDelete => V2EventAction::CompareAndDelete,
+        pb::V2Action::Expire => V2EventAction::Expire,
     };
-    Some(Event {
+    Some(V2KeyEvent {
         action,
         path: Path::new(&event.path)?,
         node: node_from_pb(event.node?),

@@ -37,11 +37,11 @@ fn role() -> impl Strategy<Value = Role> {
     (list(), list()).prop_map(|(read, write)| Role { read, write })
 }
 
-fn node() -> impl Strategy<Value = Node> {
+fn node() -> impl Strategy<Value = V2TreeNode> {
     let content = option::of(bytes());
     (content, any::<(u64, u64)>(), any::<Option<i64>>()).prop_map(
-        |(value, (created, modified), expires)| Node {
-            content: value.map_or(Content::Directory, Content::Value),
+        |(value, (created, modified), expires)| V2TreeNode {
+            content: value.map_or(V2NodeContent::Directory, V2NodeContent::Value),
             created,
             modified,
             expires,
@@ -50,7 +50,11 @@ fn node() -> impl Strategy<Value = Node> {
 }
 
 fn write() -> impl Strategy<Value = Op> {
-    let method = select(vec![Method::Put, Method::Post, Method::Delete]);
+    let method = select(vec![
+        V2WriteMethod::Put,
+        V2WriteMethod::Post,
+        V2WriteMethod::Delete,
+    ]);
     let conditions = (any::<Option<bool>>(), bytes(), any::<u64>());
     let flags = any::<[bool; 4]>();
     (
@@ -73,7 +77,7 @@ fn write() -> impl Strategy<Value = Op> {
                     recursive,
                     expires,
                     refresh,
-                    conditions: Conditions {
+                    conditions: V2WriteConditions {
                         exists,
                         value: previous,
                         index,
@@ -154,8 +158,8 @@ fn command() -> impl Strategy<Value = Command> {
     (caller, op).prop_map(|(caller, op)| Command { caller, op })
 }
 
-fn row() -> impl Strategy<Value = Row> {
-    let meta = any::<(u64, bool, u64)>().prop_map(|(index, auth_enabled, told_from)| Meta {
+fn row() -> impl Strategy<Value = V2Row> {
+    let meta = any::<(u64, bool, u64)>().prop_map(|(index, auth_enabled, told_from)| V2StateMeta {
         index,
         auth_enabled,
         told_from,
@@ -167,27 +171,27 @@ fn row() -> impl Strategy<Value = Row> {
         roles,
     });
     let action = select(vec![
-        Action::Set,
-        Action::Create,
-        Action::Update,
-        Action::CompareAndSwap,
-        Action::Delete,
-        Action::CompareAndDelete,
-        Action::Expire,
+        V2EventAction::Set,
+        V2EventAction::Create,
+        V2EventAction::Update,
+        V2EventAction::CompareAndSwap,
+        V2EventAction::Delete,
+        V2EventAction::CompareAndDelete,
+        V2EventAction::Expire,
     ]);
     let event = (action, path(), node(), option::of(node()));
-    let event = event.prop_map(|(action, path, node, previous)| Event {
+    let event = event.prop_map(|(action, path, node, previous)| V2KeyEvent {
         action,
         path,
         node,
         previous,
     });
     prop_oneof![
-        meta.prop_map(Row::Meta),
-        (path(), node()).prop_map(|(path, node)| Row::Node(path, Some(node))),
-        (name(), user).prop_map(|(name, user)| Row::User(name, Some(user))),
-        (".{0,4}", role()).prop_map(|(name, role)| Row::Role(RoleName(name), Some(role))),
-        (any::<u64>(), event).prop_map(|(index, event)| Row::Event(index, Some(event))),
+        meta.prop_map(V2Row::Meta),
+        (path(), node()).prop_map(|(path, node)| V2Row::Node(path, Some(node))),
+        (name(), user).prop_map(|(name, user)| V2Row::User(name, Some(user))),
+        (".{0,4}", role()).prop_map(|(name, role)| V2Row::Role(RoleName(name), Some(role))),
+        (any::<u64>(), event).prop_map(|(index, event)| V2Row::Event(index, Some(event))),
     ]
 }
 
@@ -204,7 +208,7 @@ proptest! {
     }
 
     #[test]
-    fn decoding_arbitrary_bytes_as_a_row_never_panics(key in vec(any::<u8>(), 0..6), value in vec(any::<u8>(), 0..12)) {
+    fn decoding_arbitrary_bytes_as_a_v2_row_never_panics(key in vec(any::<u8>(), 0..6), value in vec(any::<u8>(), 0..12)) {
         // Random bytes may form a valid row, so this checks only that decoding does not panic.
         let _ = row_from_bytes(&key, &value);
     }

@@ -4,7 +4,7 @@
 use super::fixture::describe;
 use super::predicates::{has_nested_txn, has_put_with_prev_kv, is_empty_range};
 use super::requests::{grant, put, txn};
-use super::{ResponseDiff, Resync, RowCheck};
+use super::{DifferenceCheck, ResponseDiff, ResyncAction};
 use crate::differential::request::Request;
 use gatehouse::pb::etcdserverpb as pb;
 use pb::request_op::Request as Op;
@@ -12,8 +12,8 @@ use pb::request_op::Request as Op;
 const DENIED: &str = "PermissionDenied: permission denied";
 const USER_EMPTY: &str = "InvalidArgument: user name is empty";
 
-pub(super) static ROWS: &[RowCheck] = &[
-    RowCheck {
+pub(super) static ROWS: &[DifferenceCheck] = &[
+    DifferenceCheck {
         id: "compact-by-anybody",
         run: |guarded| {
             Box::pin(async {
@@ -37,10 +37,10 @@ pub(super) static ROWS: &[RowCheck] = &[
             (asked
                 && is_denied_only_by_gatehouse(difference)
                 && difference.is_before("3.4.42/3.5.28/3.6.9"))
-            .then_some(Resync::RetryOnGatehouse)
+            .then_some(ResyncAction::RetryOnGatehouse)
         }),
     },
-    RowCheck {
+    DifferenceCheck {
         id: "nested-txn",
         run: |guarded| {
             Box::pin(async {
@@ -53,10 +53,10 @@ pub(super) static ROWS: &[RowCheck] = &[
             (nests
                 && is_denied_only_by_gatehouse(difference)
                 && difference.is_before("3.4.42/3.5.28/3.6.9"))
-            .then_some(Resync::RetryOnGatehouse)
+            .then_some(ResyncAction::RetryOnGatehouse)
         }),
     },
-    RowCheck {
+    DifferenceCheck {
         id: "prev-kv-in-txn",
         run: |guarded| {
             Box::pin(async {
@@ -70,10 +70,10 @@ pub(super) static ROWS: &[RowCheck] = &[
             (asks
                 && is_denied_only_by_gatehouse(difference)
                 && difference.is_before("3.4.44/3.5.30/3.6.11"))
-            .then_some(Resync::RetryOnGatehouse)
+            .then_some(ResyncAction::RetryOnGatehouse)
         }),
     },
-    RowCheck {
+    DifferenceCheck {
         id: "grant-without-keys",
         run: |guarded| {
             Box::pin(async {
@@ -87,7 +87,7 @@ pub(super) static ROWS: &[RowCheck] = &[
         },
         explains: Some(explain_empty_grant),
     },
-    RowCheck {
+    DifferenceCheck {
         id: "status-anonymous",
         run: |guarded| {
             Box::pin(async { describe(guarded.anonymous.status(pb::StatusRequest {}).await) })
@@ -105,7 +105,7 @@ fn is_denied_only_by_gatehouse(difference: &ResponseDiff<'_>) -> bool {
 /// Recognises the `grant-without-keys` difference of `docs/differences.md`: etcd stores a permission whose key range is
 /// empty, while Gatehouse rejects it. The returned action revokes that permission on etcd. If the role does not exist,
 /// etcd has stored nothing, and no action is needed.
-fn explain_empty_grant(difference: &ResponseDiff<'_>) -> Option<Resync> {
+fn explain_empty_grant(difference: &ResponseDiff<'_>) -> Option<ResyncAction> {
     let Request::RoleGrantPermission(grant) = &difference.step.request else {
         return None;
     };
@@ -121,9 +121,9 @@ fn explain_empty_grant(difference: &ResponseDiff<'_>) -> Option<Resync> {
         let unknown = difference
             .etcd
             .failed_with("FailedPrecondition: role name not found");
-        return unknown.then_some(Resync::Nothing);
+        return unknown.then_some(ResyncAction::Nothing);
     }
-    Some(Resync::RunOnEtcd(vec![Request::from(
+    Some(ResyncAction::RunOnEtcd(vec![Request::from(
         pb::AuthRoleRevokePermissionRequest {
             role: grant.name.clone(),
             key: perm.key.clone(),

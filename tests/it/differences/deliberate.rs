@@ -3,7 +3,7 @@
 use super::fixture::describe;
 use super::predicates::{has_empty_range, is_empty_txn};
 use super::requests::{grant, put, range, txn};
-use super::{ResponseDiff, Resync, RowCheck};
+use super::{DifferenceCheck, ResponseDiff, ResyncAction};
 use crate::differential::request::{PermissionEntry, Request};
 use gatehouse::pb::authpb;
 use gatehouse::pb::etcdserverpb as pb;
@@ -14,16 +14,17 @@ use std::time::Duration;
 const USER_EMPTY: &str = "InvalidArgument: user name is empty";
 const DENIED: &str = "PermissionDenied: permission denied";
 
-pub(super) static ROWS: &[RowCheck] = &[
-    RowCheck {
+pub(super) static ROWS: &[DifferenceCheck] = &[
+    DifferenceCheck {
         id: "empty-txn",
         run: |guarded| Box::pin(async { describe(guarded.anonymous.txn(txn(vec![])).await) }),
         explains: Some(|difference| {
             let idle = is_empty_txn(&difference.step.request);
-            (idle && difference.ours.failed_with(USER_EMPTY)).then_some(Resync::RetryOnGatehouse)
+            (idle && difference.ours.failed_with(USER_EMPTY))
+                .then_some(ResyncAction::RetryOnGatehouse)
         }),
     },
-    RowCheck {
+    DifferenceCheck {
         id: "user-get-nobody",
         run: |guarded| {
             Box::pin(async {
@@ -38,10 +39,10 @@ pub(super) static ROWS: &[RowCheck] = &[
             let refused = difference.ours.failed_with(USER_EMPTY);
             let not_found = "FailedPrecondition: user name not found";
             (request.name.is_empty() && refused && difference.etcd.failed_with(not_found))
-                .then_some(Resync::Nothing)
+                .then_some(ResyncAction::Nothing)
         }),
     },
-    RowCheck {
+    DifferenceCheck {
         id: "empty-range",
         run: |guarded| {
             Box::pin(async {
@@ -52,10 +53,10 @@ pub(super) static ROWS: &[RowCheck] = &[
         },
         explains: Some(|difference| {
             let empty = has_empty_range(&difference.step.request);
-            (empty && difference.etcd.failed_with(DENIED)).then_some(Resync::RetryOnEtcd)
+            (empty && difference.etcd.failed_with(DENIED)).then_some(ResyncAction::RetryOnEtcd)
         }),
     },
-    RowCheck {
+    DifferenceCheck {
         id: "auth-status-bad-token",
         run: |guarded| {
             Box::pin(async {
@@ -68,10 +69,10 @@ pub(super) static ROWS: &[RowCheck] = &[
             let refused = difference
                 .etcd
                 .failed_with("Unauthenticated: invalid auth token");
-            (asked && refused && difference.ours.outcome.is_ok()).then_some(Resync::Nothing)
+            (asked && refused && difference.ours.outcome.is_ok()).then_some(ResyncAction::Nothing)
         }),
     },
-    RowCheck {
+    DifferenceCheck {
         id: "grant-again",
         run: |guarded| {
             Box::pin(async {
@@ -84,7 +85,7 @@ pub(super) static ROWS: &[RowCheck] = &[
         },
         explains: Some(explain_repeated_grant),
     },
-    RowCheck {
+    DifferenceCheck {
         id: "grant-order",
         run: |guarded| {
             Box::pin(async {
@@ -100,10 +101,10 @@ pub(super) static ROWS: &[RowCheck] = &[
                 difference.etcd.sorted_permissions()?,
                 difference.ours.sorted_permissions()?,
             );
-            (etcd == ours).then_some(Resync::Nothing)
+            (etcd == ours).then_some(ResyncAction::Nothing)
         }),
     },
-    RowCheck {
+    DifferenceCheck {
         id: "deep-txn",
         run: |guarded| {
             Box::pin(async {
@@ -114,7 +115,7 @@ pub(super) static ROWS: &[RowCheck] = &[
         },
         explains: None,
     },
-    RowCheck {
+    DifferenceCheck {
         id: "unknown-comparison",
         run: |guarded| {
             Box::pin(async {
@@ -132,7 +133,7 @@ pub(super) static ROWS: &[RowCheck] = &[
         },
         explains: None,
     },
-    RowCheck {
+    DifferenceCheck {
         id: "sort-without-order",
         run: |guarded| {
             Box::pin(async {
@@ -153,10 +154,10 @@ pub(super) static ROWS: &[RowCheck] = &[
             };
             let unsaid = request.sort_order == 0 && request.sort_target != 0 && request.limit > 0;
             let both = difference.etcd.outcome.is_ok() && difference.ours.outcome.is_ok();
-            (unsaid && both).then_some(Resync::Nothing)
+            (unsaid && both).then_some(ResyncAction::Nothing)
         }),
     },
-    RowCheck {
+    DifferenceCheck {
         id: "token-from-the-future",
         run: |guarded| {
             Box::pin(async {
@@ -172,7 +173,7 @@ pub(super) static ROWS: &[RowCheck] = &[
         },
         explains: None,
     },
-    RowCheck {
+    DifferenceCheck {
         id: "message-beyond-limits",
         run: |guarded| {
             Box::pin(async {
@@ -187,7 +188,7 @@ pub(super) static ROWS: &[RowCheck] = &[
         },
         explains: None,
     },
-    RowCheck {
+    DifferenceCheck {
         id: "hash-kv-fields",
         run: |guarded| {
             Box::pin(async {
@@ -200,7 +201,7 @@ pub(super) static ROWS: &[RowCheck] = &[
         },
         explains: None,
     },
-    RowCheck {
+    DifferenceCheck {
         id: "downgrade",
         run: |guarded| {
             Box::pin(async {
@@ -243,7 +244,7 @@ fn permissions_at(response: &pb::AuthRoleGetResponse, key: &[u8]) -> String {
 /// Recognises the `grant-again` difference of `docs/differences.md`: after a key range is granted twice, etcd lists it
 /// twice, while Gatehouse keeps only the last grant. The returned action revokes the range on etcd and then grants it
 /// as Gatehouse has it.
-fn explain_repeated_grant(difference: &ResponseDiff<'_>) -> Option<Resync> {
+fn explain_repeated_grant(difference: &ResponseDiff<'_>) -> Option<ResyncAction> {
     let etcd = difference.etcd.permissions.as_ref()?;
     let ours = difference.ours.permissions.as_ref()?;
     let Request::RoleGet(pb::AuthRoleGetRequest { role }) = &difference.step.request else {
@@ -279,5 +280,5 @@ fn explain_repeated_grant(difference: &ResponseDiff<'_>) -> Option<Resync> {
             }),
         }));
     }
-    Some(Resync::RunOnEtcd(requests))
+    Some(ResyncAction::RunOnEtcd(requests))
 }

@@ -6,7 +6,7 @@
 use crate::etcd::EtcdVersion;
 
 /// Parsed row of `docs/differences.md`.
-pub(super) struct DocumentedRow {
+pub(super) struct DocumentedDifference {
     pub(super) id: String,
     /// Documented result of etcd.
     pub(super) etcd: String,
@@ -16,7 +16,7 @@ pub(super) struct DocumentedRow {
     before: Vec<EtcdVersion>,
 }
 
-impl DocumentedRow {
+impl DocumentedDifference {
     /// Whether the documented result of etcd applies to the release `version`.
     pub(super) fn applies_to(&self, version: EtcdVersion) -> bool {
         let before = |releases: &[EtcdVersion]| version.is_before(releases);
@@ -26,7 +26,7 @@ impl DocumentedRow {
 }
 
 /// Returns the rows of all tables in the document.
-pub(super) fn rows() -> Vec<DocumentedRow> {
+pub(super) fn rows() -> Vec<DocumentedDifference> {
     include_str!("../../../docs/differences.md")
         .lines()
         .filter(|line| line.starts_with("| `"))
@@ -34,12 +34,12 @@ pub(super) fn rows() -> Vec<DocumentedRow> {
         .collect()
 }
 
-fn parse_row(line: &str) -> DocumentedRow {
+fn parse_row(line: &str) -> DocumentedDifference {
     let cells: Vec<&str> = line.split('|').map(str::trim).collect();
     let [_, id, _, etcd, ours, _, _] = cells[..] else {
         panic!("expected five cells in the row: {line}");
     };
-    DocumentedRow {
+    DocumentedDifference {
         id: first_code_span(id),
         etcd: first_code_span(etcd),
         ours: first_code_span(ours),
@@ -68,7 +68,7 @@ fn releases(cell: &str, word: &str) -> Vec<EtcdVersion> {
 }
 
 #[test]
-fn row_is_parsed_with_its_since_and_before_versions() {
+fn differences_table_row_is_parsed_with_its_etcd_version_range() {
     let line =
         "| `x` | a call | `ok` since 3.5.0, before 3.6.9/3.7.1 | `no: a, b` here | because |";
     let parsed = parse_row(line);

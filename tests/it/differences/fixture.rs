@@ -2,7 +2,7 @@
 //! the administrator, and `alice` may read and write the key range `[a, c)`.
 
 use super::requests::{grant, role_add, user_add, user_grant};
-use crate::client::Client;
+use crate::client::GrpcTestClient;
 use crate::differential::request::format_error;
 use gatehouse::pb::etcdserverpb as pb;
 use tonic::Status;
@@ -12,17 +12,17 @@ pub(super) struct AuthFixture {
     /// Client address of the server.
     pub(super) address: String,
     /// Client without a token.
-    pub(super) anonymous: Client,
+    pub(super) anonymous: GrpcTestClient,
     /// Client logged in as the administrator `root`.
-    pub(super) root: Client,
+    pub(super) root: GrpcTestClient,
     /// Client logged in as `alice`, who may read and write `[a, c)`.
-    pub(super) alice: Client,
+    pub(super) alice: GrpcTestClient,
 }
 
 impl AuthFixture {
     /// Deletes the users, roles and keys of the previous check, creates the standard users and enables auth.
     pub(super) async fn reset(address: &str) -> AuthFixture {
-        let anonymous = Client::anonymous(address);
+        let anonymous = GrpcTestClient::anonymous(address);
         if let Ok(token) = anonymous.login("root", "rootpw").await {
             let root = anonymous.with_token("token", &token);
             root.auth_disable(pb::AuthDisableRequest {}).await.unwrap();
@@ -64,7 +64,7 @@ impl AuthFixture {
 }
 
 /// Deletes all users, roles and keys.
-async fn clear(anonymous: &Client) {
+async fn clear(anonymous: &GrpcTestClient) {
     for name in anonymous
         .user_list(pb::AuthUserListRequest {})
         .await

@@ -1,21 +1,21 @@
 //! Checks for the rows of `docs/differences.md` about locks and elections.
 
-use super::RowCheck;
+use super::DifferenceCheck;
 use super::fixture::{AuthFixture, describe};
-use crate::client::Client;
+use crate::client::GrpcTestClient;
 use gatehouse::pb::etcdserverpb as pb;
 use gatehouse::pb::v3electionpb::{CampaignRequest, LeaderRequest, ResignRequest};
 use gatehouse::pb::v3lockpb::LockRequest;
 use std::time::Duration;
 use tokio::time::timeout;
 
-pub(super) static ROWS: &[RowCheck] = &[
-    RowCheck {
+pub(super) static ROWS: &[DifferenceCheck] = &[
+    DifferenceCheck {
         id: "lock-refused",
         run: |guarded| Box::pin(denial_codes(guarded)),
         explains: None,
     },
-    RowCheck {
+    DifferenceCheck {
         id: "observe-refused",
         run: |guarded| {
             Box::pin(async {
@@ -28,7 +28,7 @@ pub(super) static ROWS: &[RowCheck] = &[
         },
         explains: None,
     },
-    RowCheck {
+    DifferenceCheck {
         id: "lock-again",
         run: |guarded| {
             Box::pin(async {
@@ -48,14 +48,14 @@ pub(super) static ROWS: &[RowCheck] = &[
         },
         explains: None,
     },
-    RowCheck {
+    DifferenceCheck {
         id: "campaign-without-lease",
         run: |guarded| Box::pin(campaign_with_revoked_lease(guarded)),
         explains: None,
     },
 ];
 
-async fn grant(client: &Client) -> i64 {
+async fn grant(client: &GrpcTestClient) -> i64 {
     let grant = pb::LeaseGrantRequest { id: 0, ttl: 60 };
     client.lease_grant(grant).await.unwrap().id
 }

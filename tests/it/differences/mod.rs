@@ -15,30 +15,30 @@ mod v2;
 
 use crate::client::block_on;
 use crate::differential::request::{NormalisedResponse, Request};
-use crate::differential::step::Step;
+use crate::differential::step::DifferentialStep;
 use crate::etcd::{EtcdCluster, EtcdVersion};
-use crate::harness::Cluster;
-use document::DocumentedRow;
+use crate::harness::GatehouseCluster;
+use document::DocumentedDifference;
 use fixture::AuthFixture;
 use std::collections::BTreeSet;
 use std::pin::Pin;
 
 /// Test for one of the differences from etcd that are listed in the tables of `docs/differences.md`.
-pub(crate) struct RowCheck {
+pub(crate) struct DifferenceCheck {
     /// Name of the row in `docs/differences.md` that describes the difference.
     pub(crate) id: &'static str,
     /// Function that makes the calls which show the difference. It returns the server's result in the wording of
     /// `docs/differences.md`.
-    run: for<'g> fn(&'g AuthFixture) -> RowFuture<'g>,
+    run: for<'g> fn(&'g AuthFixture) -> DifferenceCheckFuture<'g>,
     /// Function that the differential test calls when etcd and Gatehouse respond differently. If this documented
     /// difference is the cause, the function returns how to bring both servers back to the same state. The field is
     /// `None` if the test's random calls cannot trigger this difference.
-    pub(crate) explains: Option<fn(&ResponseDiff<'_>) -> Option<Resync>>,
+    pub(crate) explains: Option<fn(&ResponseDiff<'_>) -> Option<ResyncAction>>,
 }
 
 /// Future that runs the check for one row of `docs/differences.md`. It resolves to the server's result, in the wording
 /// of that document.
-type RowFuture<'g> = Pin<Box<dyn Future<Output = String> + 'g>>;
+type DifferenceCheckFuture<'g> = Pin<Box<dyn Future<Output = String> + 'g>>;
 
 /// Pair of differing responses from etcd and Gatehouse to the same call.
 pub(crate) struct ResponseDiff<'a> {
@@ -46,7 +46,7 @@ pub(crate) struct ResponseDiff<'a> {
     pub(crate) version: EtcdVersion,
     /// Whether auth was enabled before the call.
     pub(crate) auth_on: bool,
-    pub(crate) step: &'a Step,
+    pub(crate) step: &'a DifferentialStep,
     pub(crate) etcd: &'a NormalisedResponse,
     pub(crate) ours: &'a NormalisedResponse,
 }
@@ -63,7 +63,7 @@ impl ResponseDiff<'_> {
 }
 
 /// Action that brings etcd and Gatehouse back to the same state after a call on which they differ in a documented way.
-pub(crate) enum Resync {
+pub(crate) enum ResyncAction {
     /// No action is needed, because the servers still have the same state.
     Nothing,
     /// Repeat the call on Gatehouse as an administrator, and compare the new response with etcd's.
@@ -74,9 +74,9 @@ pub(crate) enum Resync {
     RunOnEtcd(Vec<Request>),
 }
 
-impl RowCheck {
+impl DifferenceCheck {
     /// Returns the checks that run on servers with default flags. This excludes the checks for JWTs and for the v2 API.
-    pub(crate) fn all() -> impl Iterator<Item = &'static RowCheck> {
+    pub(crate) fn all() -> impl Iterator<Item = &'static DifferenceCheck> {
         deliberate::ROWS
             .iter()
             .chain(access_checks::ROWS)
@@ -98,7 +98,7 @@ impl RowCheck {
 fn every_documented_difference_has_a_check_and_matches_both_servers() {
     let documented = document::rows();
     let in_document: BTreeSet<&str> = documented.iter().map(|row| row.id.as_str()).collect();
-    let checked = RowCheck::all().chain(jwt::ROWS).chain(v2::ROWS);
+    let checked = DifferenceCheck::all().chain(jwt::ROWS).chain(v2::ROWS);
     let checked = checked.map(|row| row.id);
     let checked: BTreeSet<&str> = checked.collect();
     assert_eq!(
@@ -110,7 +110,7 @@ fn every_documented_difference_has_a_check_and_matches_both_servers() {
         in_document, checked,
         "the rows of docs/differences.md (left) do not match the checks (right)"
     );
-    let mut mismatches = check_rows(&documented, RowCheck::all(), &[]);
+    let mut mismatches = check_rows(&documented, DifferenceCheck::all(), &[]);
     mismatches.extend(check_rows(&documented, jwt::ROWS.iter(), &[jwt::flag()]));
     mismatches.extend(check_rows(
         &documented,
@@ -127,13 +127,13 @@ fn every_documented_difference_has_a_check_and_matches_both_servers() {
 /// Starts Gatehouse and etcd with `flags`, and runs the checks in `rows` on both. Returns a description of each result
 /// that contradicts `docs/differences.md`.
 fn check_rows(
-    documented: &[DocumentedRow],
-    rows: impl Iterator<Item = &'static RowCheck>,
+    documented: &[DocumentedDifference],
+    rows: impl Iterator<Item = &'static DifferenceCheck>,
     flags: &[String],
 ) -> Vec<String> {
     let mut ours = vec!["--bcrypt-cost=4"];
     ours.extend(flags.iter().map(String::as_str));
-    let cluster = Cluster::start(1, &ours);
+    let cluster = GatehouseCluster::start(1, &ours);
     let installed = EtcdVersion::installed();
     let etcd = installed.map(|version| {
         let etcd = EtcdCluster::start_in(crate::harness::scratch_dir(), 1, flags);
@@ -173,7 +173,7 @@ fn check_rows(
 }
 
 fn compare(
-    row: &DocumentedRow,
+    row: &DocumentedDifference,
     server: &str,
     documented: &str,
     actual: &str,

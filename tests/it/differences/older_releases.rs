@@ -2,14 +2,14 @@
 
 use super::fixture::describe;
 use super::requests::{range, user_add};
-use super::{Resync, RowCheck};
+use super::{DifferenceCheck, ResyncAction};
 use crate::differential::request::Request;
-use crate::differential::step::Caller;
+use crate::differential::step::StepCredential;
 use base64::Engine as _;
 use gatehouse::pb::etcdserverpb as pb;
 
-pub(super) static ROWS: &[RowCheck] = &[
-    RowCheck {
+pub(super) static ROWS: &[DifferenceCheck] = &[
+    DifferenceCheck {
         id: "bearer",
         run: |guarded| {
             Box::pin(async {
@@ -22,7 +22,7 @@ pub(super) static ROWS: &[RowCheck] = &[
         },
         explains: None,
     },
-    RowCheck {
+    DifferenceCheck {
         id: "bad-token-while-off",
         run: |guarded| {
             Box::pin(async {
@@ -39,15 +39,15 @@ pub(super) static ROWS: &[RowCheck] = &[
             let refused = difference
                 .etcd
                 .failed_with("Unauthenticated: invalid auth token");
-            let presented = difference.step.caller != Caller::Anonymous;
+            let presented = difference.step.caller != StepCredential::Anonymous;
             (refused
                 && presented
                 && !difference.auth_on
                 && difference.is_before("3.4.28/3.5.10/3.6.0"))
-            .then_some(Resync::RetryOnEtcd)
+            .then_some(ResyncAction::RetryOnEtcd)
         }),
     },
-    RowCheck {
+    DifferenceCheck {
         id: "login-with-bad-token",
         run: |guarded| {
             Box::pin(async {
@@ -60,10 +60,11 @@ pub(super) static ROWS: &[RowCheck] = &[
             let refused = difference
                 .etcd
                 .failed_with("Unauthenticated: invalid auth token");
-            (logs_in && refused && difference.is_before("3.5.0")).then_some(Resync::RetryOnEtcd)
+            (logs_in && refused && difference.is_before("3.5.0"))
+                .then_some(ResyncAction::RetryOnEtcd)
         }),
     },
-    RowCheck {
+    DifferenceCheck {
         id: "sort-order",
         run: |guarded| {
             Box::pin(async {
@@ -82,10 +83,10 @@ pub(super) static ROWS: &[RowCheck] = &[
                 .ours
                 .failed_with("InvalidArgument: invalid sort option");
             (request.sort_order == 9 && refused && difference.is_before("3.6.0"))
-                .then_some(Resync::Nothing)
+                .then_some(ResyncAction::Nothing)
         }),
     },
-    RowCheck {
+    DifferenceCheck {
         id: "role-get-root",
         run: |guarded| {
             Box::pin(async {
@@ -104,10 +105,11 @@ pub(super) static ROWS: &[RowCheck] = &[
             let Request::RoleGet(request) = &difference.step.request else {
                 return None;
             };
-            (request.role == "root" && difference.is_before("3.6.0")).then_some(Resync::Nothing)
+            (request.role == "root" && difference.is_before("3.6.0"))
+                .then_some(ResyncAction::Nothing)
         }),
     },
-    RowCheck {
+    DifferenceCheck {
         id: "auth-status",
         run: |guarded| {
             Box::pin(async {
@@ -117,10 +119,10 @@ pub(super) static ROWS: &[RowCheck] = &[
         },
         explains: Some(|difference| {
             let asked = matches!(difference.step.request, Request::AuthStatus(_));
-            (asked && difference.is_before("3.5.0")).then_some(Resync::Nothing)
+            (asked && difference.is_before("3.5.0")).then_some(ResyncAction::Nothing)
         }),
     },
-    RowCheck {
+    DifferenceCheck {
         id: "auth-status-anonymous",
         run: |guarded| {
             Box::pin(async {
@@ -135,10 +137,10 @@ pub(super) static ROWS: &[RowCheck] = &[
         explains: Some(|difference| {
             let asked = matches!(difference.step.request, Request::AuthStatus(_));
             (asked && difference.ours.outcome.is_ok() && difference.is_before("3.7.0"))
-                .then_some(Resync::Nothing)
+                .then_some(ResyncAction::Nothing)
         }),
     },
-    RowCheck {
+    DifferenceCheck {
         id: "long-password",
         run: |guarded| {
             Box::pin(async {
@@ -152,7 +154,7 @@ pub(super) static ROWS: &[RowCheck] = &[
         },
         explains: None,
     },
-    RowCheck {
+    DifferenceCheck {
         id: "sent-hash",
         run: |guarded| {
             Box::pin(async {
@@ -168,7 +170,7 @@ pub(super) static ROWS: &[RowCheck] = &[
         },
         explains: None,
     },
-    RowCheck {
+    DifferenceCheck {
         id: "password-changed-to-none",
         run: |guarded| {
             Box::pin(async {

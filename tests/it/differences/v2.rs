@@ -1,7 +1,7 @@
 //! Checks for the rows of `docs/differences.md` about etcd's v2 API. Each check starts with auth enabled, and chooses
 //! the permissions of the user `u` and of the role `guest`.
 
-use super::RowCheck;
+use super::DifferenceCheck;
 use crate::http::client::{HttpResponse, http_request};
 use crate::v2::server_pair::{FORM, basic_auth};
 use serde_json::{Value, json};
@@ -9,10 +9,10 @@ use serde_json::{Value, json};
 /// Flag that both servers are started with.
 pub(super) const FLAG: &str = "--enable-v2";
 
-/// Builds a `RowCheck` from a function that takes the server's address and uses only HTTP.
+/// Builds a `DifferenceCheck` from a function that takes the server's address and uses only HTTP.
 macro_rules! row {
     ($id:literal, $run:expr) => {
-        RowCheck {
+        DifferenceCheck {
             id: $id,
             run: |fixture| {
                 let run: fn(&str) -> String = $run;
@@ -23,7 +23,7 @@ macro_rules! row {
     };
 }
 
-pub(super) static ROWS: &[RowCheck] = &[
+pub(super) static ROWS: &[DifferenceCheck] = &[
     row!("v2-directory", |at| {
         let at = V2Fixture::reset(at, (&["/v2-directory", "/v2-directory/a"], &[]), &[]);
         at.send_as_root("PUT /v2/keys/v2-directory/a", "value=1");

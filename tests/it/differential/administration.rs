@@ -3,7 +3,7 @@
 use super::data;
 use super::generator::{CallGenerator, FIRST_ROLES, FIRST_USERS, PASSWORDS};
 use super::request::Request;
-use super::step::{Caller, Step};
+use super::step::{DifferentialStep, StepCredential};
 use bytes::Bytes;
 use gatehouse::pb::authpb;
 use gatehouse::pb::etcdserverpb as pb;
@@ -14,13 +14,13 @@ const USERS: [&str; 8] = ["root", "alice", "bob", "carol", "dave", "erin", "ghos
 const ROLES: [&str; 7] = ["root", "reader", "writer", "wide", "odd", "ghost", ""];
 
 impl CallGenerator {
-    pub(super) fn login(&mut self) -> Step {
+    pub(super) fn login(&mut self) -> DifferentialStep {
         let name = self.rng.pick(&USERS);
         let password = match self.passwords.get(name) {
             Some(password) if self.rng.chance(75) => password.clone(),
             _ => self.rng.pick(&["one", "two", "", "wrong"]).into(),
         };
-        Step {
+        DifferentialStep {
             caller: self.caller(20),
             request: pb::AuthenticateRequest {
                 name: name.into(),
@@ -31,13 +31,13 @@ impl CallGenerator {
     }
 
     /// Generates a disruptive call: AuthDisable, AuthEnable or UserDelete.
-    pub(super) fn disruptive_step(&mut self) -> Step {
+    pub(super) fn disruptive_step(&mut self) -> DifferentialStep {
         let request = match self.rng.below(6) {
             0..2 => pb::AuthDisableRequest {}.into(),
             2..4 => pb::AuthEnableRequest {}.into(),
             _ => self.user_deletion(),
         };
-        Step {
+        DifferentialStep {
             caller: self.caller(60),
             request,
         }
@@ -54,7 +54,7 @@ impl CallGenerator {
     fn queue_recreation(&mut self, user: &str) {
         if FIRST_USERS.contains(&user) && self.rng.chance(70) {
             let password = self.rng.pick(&PASSWORDS).to_owned();
-            let caller = Caller::Administrator;
+            let caller = StepCredential::Administrator;
             let name = user.to_owned();
             let add = pb::AuthUserAddRequest {
                 name: name.clone(),
@@ -68,12 +68,12 @@ impl CallGenerator {
             let login = pb::AuthenticateRequest { name, password };
             for request in [add.into(), grant.into(), login.into()] {
                 let caller = caller.clone();
-                self.queue.push_back(Step { caller, request });
+                self.queue.push_back(DifferentialStep { caller, request });
             }
         }
     }
 
-    pub(super) fn administration(&mut self) -> Step {
+    pub(super) fn administration(&mut self) -> DifferentialStep {
         let caller = self.caller(65);
         let user: String = self.rng.pick(&USERS).into();
         let role: String = self.rng.pick(&ROLES).into();
@@ -97,7 +97,7 @@ impl CallGenerator {
             23..25 => self.revocation(role),
             _ => pb::AuthStatusRequest {}.into(),
         };
-        Step { caller, request }
+        DifferentialStep { caller, request }
     }
 
     fn user_addition(&mut self, name: String) -> Request {

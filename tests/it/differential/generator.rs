@@ -6,7 +6,7 @@
 use super::administration::permission;
 use super::data;
 use super::request::{NormalisedResponse, Request};
-use super::step::{Caller, Step};
+use super::step::{DifferentialStep, StepCredential};
 use crate::rng::Rng;
 use gatehouse::pb::etcdserverpb as pb;
 use std::collections::{BTreeMap, VecDeque};
@@ -25,7 +25,7 @@ pub(super) const PASSWORDS: [&str; 4] = ["one", "two", "with:colon", "ünïcode"
 pub(super) struct CallGenerator {
     pub(super) rng: Rng,
     /// Calls that are sent before any further random call.
-    pub(super) queue: VecDeque<Step>,
+    pub(super) queue: VecDeque<DifferentialStep>,
     /// Current password of each user that has one.
     pub(super) passwords: BTreeMap<String, String>,
     auth_on: bool,
@@ -50,7 +50,7 @@ impl CallGenerator {
     }
 
     /// Returns the next queued call, or generates a random one.
-    pub(super) fn next(&mut self) -> Step {
+    pub(super) fn next(&mut self) -> DifferentialStep {
         if let Some(step) = self.queue.pop_front() {
             return step;
         }
@@ -61,7 +61,7 @@ impl CallGenerator {
             0..72 => {
                 let caller = self.caller(30);
                 let request = data::random_request(&mut self.rng, self.revisions);
-                Step { caller, request }
+                DifferentialStep { caller, request }
             }
             72..92 => self.administration(),
             92..98 => self.login(),
@@ -70,7 +70,11 @@ impl CallGenerator {
     }
 
     /// Updates the generator's state after a call that succeeded on both servers.
-    pub(super) fn record_success(&mut self, step: &Step, response: &NormalisedResponse) {
+    pub(super) fn record_success(
+        &mut self,
+        step: &DifferentialStep,
+        response: &NormalisedResponse,
+    ) {
         if let Some(revision) = response.revision() {
             self.revisions.revision = self.revisions.revision.max(revision);
         }
@@ -153,8 +157,8 @@ impl CallGenerator {
     }
 
     fn queue(&mut self, request: impl Into<Request>) {
-        self.queue.push_back(Step {
-            caller: Caller::Anonymous,
+        self.queue.push_back(DifferentialStep {
+            caller: StepCredential::Anonymous,
             request: request.into(),
         });
     }
@@ -169,8 +173,8 @@ impl CallGenerator {
     }
 
     fn queue_first(&mut self, request: impl Into<Request>) {
-        self.queue.push_front(Step {
-            caller: Caller::Administrator,
+        self.queue.push_front(DifferentialStep {
+            caller: StepCredential::Administrator,
             request: request.into(),
         });
     }
@@ -186,18 +190,18 @@ impl CallGenerator {
     }
 
     /// Picks a random caller for the next request. The caller is `root` with a probability of `percent` per cent.
-    pub(super) fn caller(&mut self, percent: usize) -> Caller {
+    pub(super) fn caller(&mut self, percent: usize) -> StepCredential {
         if self.rng.chance(percent) {
-            return Caller::User("root".into());
+            return StepCredential::User("root".into());
         }
         match self.rng.below(20) {
-            0..7 => Caller::User("alice".into()),
-            7..12 => Caller::User("bob".into()),
-            12..15 => Caller::User("carol".into()),
-            15 => Caller::User("dave".into()),
-            16 => Caller::Anonymous,
-            17 => Caller::PreviousLogin(self.rng.pick(&["root", "alice", "bob"]).into()),
-            _ => Caller::LiteralToken(
+            0..7 => StepCredential::User("alice".into()),
+            7..12 => StepCredential::User("bob".into()),
+            12..15 => StepCredential::User("carol".into()),
+            15 => StepCredential::User("dave".into()),
+            16 => StepCredential::Anonymous,
+            17 => StepCredential::PreviousLogin(self.rng.pick(&["root", "alice", "bob"]).into()),
+            _ => StepCredential::LiteralToken(
                 self.rng
                     .pick(&[
                         "",

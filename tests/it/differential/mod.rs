@@ -18,7 +18,7 @@ use run::{DifferentialRun, UnexplainedDiff};
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Instant;
-use step::Step;
+use step::DifferentialStep;
 
 /// Default seeds, each of which runs on fresh servers. To use others, run `GATEHOUSE_DIFFERENTIAL_SEEDS=7..200 cargo
 /// test-real --test it differential`.
@@ -105,7 +105,12 @@ fn run_seed(version: EtcdVersion, seed: u64, totals: &mut RunTotals) {
     }
 }
 
-fn report(seed: u64, number: usize, found: &UnexplainedDiff, minimised: &[Step]) -> String {
+fn report(
+    seed: u64,
+    number: usize,
+    found: &UnexplainedDiff,
+    minimised: &[DifferentialStep],
+) -> String {
     use std::fmt::Write as _;
     let UnexplainedDiff {
         step,
@@ -126,7 +131,7 @@ fn report(seed: u64, number: usize, found: &UnexplainedDiff, minimised: &[Step])
         "these {} steps reproduce the difference:",
         minimised.len()
     );
-    for Step { caller, request } in minimised {
+    for DifferentialStep { caller, request } in minimised {
         let _ = writeln!(text, "  {caller:?}: {request:?}");
     }
     text

@@ -1,6 +1,6 @@
 //! Request and response types of the differential test. Responses are normalised so that two servers can be compared.
 
-use crate::client::Client;
+use crate::client::GrpcTestClient;
 use gatehouse::pb::etcdserverpb as pb;
 use std::fmt::Debug;
 use tonic::Status;
@@ -28,7 +28,7 @@ macro_rules! requests {
             }
 
             /// Sends the request through `client` and returns the normalised response.
-            pub(crate) async fn send(&self, client: &Client) -> NormalisedResponse {
+            pub(crate) async fn send(&self, client: &GrpcTestClient) -> NormalisedResponse {
                 match self {
                     $(Request::$variant(message) => NormalisedResponse::new(client.$call(message.clone()).await),)*
                 }
@@ -191,7 +191,7 @@ fn masked(text: &str, name: &str) -> String {
 }
 
 #[test]
-fn cluster_specific_numbers_are_masked_unless_zero() {
+fn nonzero_cluster_and_member_ids_are_masked_in_compared_responses() {
     let text = "ResponseHeader { cluster_id: 12, member_id: 0, revision: 7, raft_term: 2 }";
     assert_eq!(
         masked(&masked(text, "cluster_id: "), "member_id: "),

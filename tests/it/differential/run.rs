@@ -2,16 +2,16 @@
 //! difference.
 
 use super::request::{NormalisedResponse, Request};
-use super::step::{Caller, ServerSession, Step};
-use crate::differences::{ResponseDiff, Resync, RowCheck};
+use super::step::{DifferentialStep, ServerSession, StepCredential};
+use crate::differences::{DifferenceCheck, ResponseDiff, ResyncAction};
 use crate::etcd::{EtcdCluster, EtcdVersion};
-use crate::harness::Cluster;
+use crate::harness::GatehouseCluster;
 use std::collections::BTreeMap;
 
 /// State of one differential run: a fresh etcd, a fresh Gatehouse member and statistics.
 pub(super) struct DifferentialRun {
     _etcd: EtcdCluster,
-    _cluster: Cluster,
+    _cluster: GatehouseCluster,
     version: EtcdVersion,
     etcd: ServerSession,
     ours: ServerSession,
@@ -24,7 +24,7 @@ pub(super) struct DifferentialRun {
 
 /// Difference between the servers that no row of `docs/differences.md` explains.
 pub(super) struct UnexplainedDiff {
-    pub(super) step: Step,
+    pub(super) step: DifferentialStep,
     pub(super) etcd: NormalisedResponse,
     pub(super) ours: NormalisedResponse,
     /// Names of the rows of `docs/differences.md` that explained part of the difference.
@@ -39,7 +39,7 @@ impl DifferentialRun {
     pub(super) fn start(version: EtcdVersion) -> DifferentialRun {
         let (etcd, cluster) = std::thread::scope(|scope| {
             let etcd = scope.spawn(EtcdCluster::start);
-            let cluster = Cluster::start_in_memory(&["--bcrypt-cost=4"]);
+            let cluster = GatehouseCluster::start_in_memory(&["--bcrypt-cost=4"]);
             (etcd.join().unwrap(), cluster)
         });
         DifferentialRun {
@@ -58,7 +58,7 @@ impl DifferentialRun {
     /// be repeated to bring the servers back to the same state, that is the response to the repeated call.
     pub(super) async fn execute(
         &mut self,
-        step: &Step,
+        step: &DifferentialStep,
     ) -> Result<NormalisedResponse, Box<UnexplainedDiff>> {
         let response = self.compare(step).await?;
         match &step.request {
@@ -69,7 +69,10 @@ impl DifferentialRun {
         Ok(response)
     }
 
-    async fn compare(&mut self, step: &Step) -> Result<NormalisedResponse, Box<UnexplainedDiff>> {
+    async fn compare(
+        &mut self,
+        step: &DifferentialStep,
+    ) -> Result<NormalisedResponse, Box<UnexplainedDiff>> {
         let (mut etcd, mut ours) = tokio::join!(self.etcd.execute(step), self.ours.execute(step));
         let counted = self.outcomes.entry(step.request.name()).or_default();
         counted[usize::from(ours.outcome.is_err())] += 1;
@@ -84,7 +87,7 @@ impl DifferentialRun {
                 ours: &ours,
             };
             // Several rows may apply to one call, but each row at most once.
-            let mut remaining = RowCheck::all().filter(|row| !rows.contains(&row.id));
+            let mut remaining = DifferenceCheck::all().filter(|row| !rows.contains(&row.id));
             let found = remaining.find_map(|row| Some((row.id, (row.explains?)(&difference)?)));
             let resynced = match found {
                 Some((id, action)) => {
@@ -103,7 +106,7 @@ impl DifferentialRun {
                     resync_error,
                 }));
             }
-            current_step.caller = Caller::Administrator;
+            current_step.caller = StepCredential::Administrator;
         }
         for row in rows {
             *self.explained.entry(row).or_default() += 1;
@@ -115,24 +118,24 @@ impl DifferentialRun {
     /// to the responses that should be compared next.
     async fn resync(
         &mut self,
-        action: Resync,
+        action: ResyncAction,
         request: &Request,
         etcd: &mut NormalisedResponse,
         ours: &mut NormalisedResponse,
     ) -> Result<(), String> {
         match action {
-            Resync::Nothing => {}
-            Resync::RetryOnGatehouse => {
+            ResyncAction::Nothing => {}
+            ResyncAction::RetryOnGatehouse => {
                 *ours = self.ours.as_root(request).await;
                 self.ours.record_credentials(request, ours);
                 return Ok(());
             }
-            Resync::RetryOnEtcd => {
+            ResyncAction::RetryOnEtcd => {
                 *etcd = self.etcd.as_root(request).await;
                 self.etcd.record_credentials(request, etcd);
                 return Ok(());
             }
-            Resync::RunOnEtcd(requests) => {
+            ResyncAction::RunOnEtcd(requests) => {
                 for request in &requests {
                     let response = self.etcd.as_root(request).await;
                     if let Err(error) = response.outcome {

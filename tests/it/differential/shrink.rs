@@ -3,7 +3,7 @@
 //! used up.
 
 use super::run::DifferentialRun;
-use super::step::Step;
+use super::step::DifferentialStep;
 use crate::client::block_on;
 use crate::etcd::EtcdVersion;
 use std::time::{Duration, Instant};
@@ -12,7 +12,10 @@ use std::time::{Duration, Instant};
 const TIME_BUDGET: Duration = Duration::from_secs(60);
 
 /// Returns a subset of `steps` on whose last step etcd and Gatehouse still differ in an undocumented way.
-pub(super) fn shrink(version: EtcdVersion, mut steps: Vec<Step>) -> Vec<Step> {
+pub(super) fn shrink(
+    version: EtcdVersion,
+    mut steps: Vec<DifferentialStep>,
+) -> Vec<DifferentialStep> {
     let start = Instant::now();
     let mut chunk = steps.len().div_ceil(2).max(1);
     loop {
@@ -38,7 +41,7 @@ pub(super) fn shrink(version: EtcdVersion, mut steps: Vec<Step>) -> Vec<Step> {
     }
 }
 
-fn last_step_differs(version: EtcdVersion, steps: &[Step]) -> bool {
+fn last_step_differs(version: EtcdVersion, steps: &[DifferentialStep]) -> bool {
     let mut run = DifferentialRun::start(version);
     let (last, before) = steps.split_last().expect("the list of steps is not empty");
     block_on(async {

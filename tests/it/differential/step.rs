@@ -1,12 +1,12 @@
 //! Replayable steps of the differential test. A step refers to its caller by name, because tokens differ between runs.
 
 use super::request::{NormalisedResponse, Request};
-use crate::client::Client;
+use crate::client::GrpcTestClient;
 use std::collections::BTreeMap;
 
 /// Credential with which a step's request is sent.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Caller {
+pub(crate) enum StepCredential {
     /// No token.
     Anonymous,
     /// The given string, sent unchanged as the token.
@@ -21,14 +21,14 @@ pub(crate) enum Caller {
 
 /// One step of the differential test: a request and the credential with which it is sent.
 #[derive(Clone, Debug)]
-pub(crate) struct Step {
-    pub(crate) caller: Caller,
+pub(crate) struct DifferentialStep {
+    pub(crate) caller: StepCredential,
     pub(crate) request: Request,
 }
 
 /// Client for one of the two compared servers, with the tokens that this server has issued.
 pub(crate) struct ServerSession {
-    anonymous: Client,
+    anonymous: GrpcTestClient,
     /// Tokens from the latest and the previous login, by user name.
     tokens: BTreeMap<String, (String, String)>,
     root_password: String,
@@ -40,14 +40,14 @@ const INVALID_TOKEN: &str = "none";
 impl ServerSession {
     pub(super) fn new(address: &str) -> ServerSession {
         ServerSession {
-            anonymous: Client::anonymous(address),
+            anonymous: GrpcTestClient::anonymous(address),
             tokens: BTreeMap::new(),
             root_password: String::new(),
         }
     }
 
     /// Sends the step's request with the credential of its caller.
-    pub(super) async fn execute(&mut self, step: &Step) -> NormalisedResponse {
+    pub(super) async fn execute(&mut self, step: &DifferentialStep) -> NormalisedResponse {
         let response = match self.client(&step.caller) {
             Some(client) => step.request.send(&client).await,
             None => self.as_root(&step.request).await,
@@ -78,7 +78,7 @@ impl ServerSession {
         }
     }
 
-    /// Sends `request` as [`Caller::Administrator`].
+    /// Sends `request` as [`StepCredential::Administrator`].
     pub(super) async fn as_root(&self, request: &Request) -> NormalisedResponse {
         match self.anonymous.login("root", &self.root_password).await {
             Ok(token) => {
@@ -90,16 +90,16 @@ impl ServerSession {
         }
     }
 
-    fn client(&self, caller: &Caller) -> Option<Client> {
+    fn client(&self, caller: &StepCredential) -> Option<GrpcTestClient> {
         let token = match caller {
-            Caller::Administrator => return None,
-            Caller::Anonymous => return Some(self.anonymous.clone()),
-            Caller::LiteralToken(text) => text,
-            Caller::User(name) => self
+            StepCredential::Administrator => return None,
+            StepCredential::Anonymous => return Some(self.anonymous.clone()),
+            StepCredential::LiteralToken(text) => text,
+            StepCredential::User(name) => self
                 .tokens
                 .get(name)
                 .map_or(INVALID_TOKEN, |(last, _)| last),
-            Caller::PreviousLogin(name) => self
+            StepCredential::PreviousLogin(name) => self
                 .tokens
                 .get(name)
                 .map_or(INVALID_TOKEN, |(_, former)| former),

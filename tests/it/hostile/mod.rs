@@ -11,16 +11,16 @@ mod message;
 mod raw;
 mod token;
 
-use crate::client::{Client, block_on};
-use crate::harness::Cluster;
+use crate::client::{GrpcTestClient, block_on};
+use crate::harness::GatehouseCluster;
 use gatehouse::pb::etcdserverpb as pb;
 use gatehouse::state::CALLS;
 use message::MessageFuzzer;
-use raw::RawClient;
+use raw::RawGrpcClient;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use token::TokenPool;
+use token::MalformedTokenPool;
 use tonic::{Code, Status};
 
 /// Default number of messages that each test sends to its member.
@@ -62,7 +62,7 @@ fn env_number(name: &str, default: u64) -> u64 {
 
 fn fuzz_member(tokens: &str) {
     let flags = [&format!("--auth-token={tokens}"), "--bcrypt-cost=4"];
-    let mut cluster = Cluster::start(1, &flags);
+    let mut cluster = GatehouseCluster::start(1, &flags);
     let address = cluster.members[0].address();
     let before = cluster.members[0].memory_bytes("VmRSS");
     let sent = block_on(send_all(&address));
@@ -70,7 +70,7 @@ fn fuzz_member(tokens: &str) {
         .memory_bytes("VmRSS")
         .saturating_sub(before);
     assert!(grown < GROWTH_MAX, "the member grew by {grown} bytes");
-    let root = block_on(Client::anonymous(&address).logged_in("root", "rootpw"));
+    let root = block_on(GrpcTestClient::anonymous(&address).logged_in("root", "rootpw"));
     let before_restart = block_on(state_summary(&root, 0));
     // The restart replays the messages that reached the log.
     cluster.members[0].kill();
@@ -87,13 +87,13 @@ fn fuzz_member(tokens: &str) {
 
 /// Sends all messages and returns the number of responses by status code.
 async fn send_all(address: &str) -> BTreeMap<String, u64> {
-    let anonymous = Client::anonymous(address);
+    let anonymous = GrpcTestClient::anonymous(address);
     ensure_auth_enabled(&anonymous).await;
     let mut open = Vec::new();
     for _ in 0..STREAMS {
         open.extend(open_idle_stream(address).await);
     }
-    let tokens = Arc::new(TokenPool::collect(&anonymous).await);
+    let tokens = Arc::new(MalformedTokenPool::collect(&anonymous).await);
     let messages = env_number("GATEHOUSE_HOSTILE_MESSAGES", MESSAGES);
     let seed = env_number("GATEHOUSE_HOSTILE_SEED", 1);
     let senders = (0..SENDERS).map(|sender| {
@@ -117,7 +117,7 @@ async fn send_all(address: &str) -> BTreeMap<String, u64> {
 }
 
 /// Makes sure that auth is enabled and `root` can log in. Messages sent with root's token may have undone that.
-async fn ensure_auth_enabled(anonymous: &Client) {
+async fn ensure_auth_enabled(anonymous: &GrpcTestClient) {
     if anonymous.login("root", "rootpw").await.is_ok() {
         return;
     }
@@ -139,12 +139,15 @@ const MESSAGES_PER_LOGIN: u64 = 40;
 /// Sends `count` random messages in sequence, and returns the number of responses by status code.
 async fn send(
     address: String,
-    tokens: Arc<TokenPool>,
+    tokens: Arc<MalformedTokenPool>,
     mut fuzzer: MessageFuzzer,
     count: u64,
 ) -> Vec<(String, u64)> {
     let mut counts: BTreeMap<String, u64> = BTreeMap::new();
-    let (raw, anonymous) = (RawClient::new(&address), Client::anonymous(&address));
+    let (raw, anonymous) = (
+        RawGrpcClient::new(&address),
+        GrpcTestClient::anonymous(&address),
+    );
     let mut valid_token = String::new();
     for sent in 0..count {
         if sent % MESSAGES_PER_LOGIN == 0 {
@@ -192,7 +195,7 @@ fn is_client_error(status: &Status) -> bool {
 
 /// Opens a watch stream that sends one empty request and never reads a response.
 async fn open_idle_stream(address: &str) -> Option<raw::IdleStream> {
-    let raw = RawClient::new(address);
+    let raw = RawGrpcClient::new(address);
     let first = pb::WatchRequest {
         request_union: None,
     };
@@ -213,7 +216,7 @@ struct StateSummary {
 
 /// Reads the member's state, with the keys at `revision` (0 for the latest). A fixed revision is needed because a lease
 /// may expire at any time and delete its keys.
-async fn state_summary(root: &Client, revision: i64) -> StateSummary {
+async fn state_summary(root: &GrpcTestClient, revision: i64) -> StateSummary {
     let hash = root.hash_kv(pb::HashKvRequest { revision }).await.unwrap();
     let status = root.auth_status(pb::AuthStatusRequest {}).await.unwrap();
     let users = root.user_list(pb::AuthUserListRequest {}).await.unwrap();

@@ -24,16 +24,16 @@ fn path(call: &str) -> PathAndQuery {
 }
 
 /// gRPC connection that sends raw bytes instead of encoded messages.
-pub(super) struct RawClient(Channel);
+pub(super) struct RawGrpcClient(Channel);
 
 /// Open gRPC stream that the client neither closes nor reads.
 pub(super) struct IdleStream(
     #[expect(dead_code, reason = "the field only keeps the stream open")] Streaming<Bytes>,
 );
 
-impl RawClient {
-    pub(super) fn new(address: &str) -> RawClient {
-        RawClient(Channel::new(address, ChannelOptions::default()))
+impl RawGrpcClient {
+    pub(super) fn new(address: &str) -> RawGrpcClient {
+        RawGrpcClient(Channel::new(address, ChannelOptions::default()))
     }
 
     /// Sends one message and waits for the first response or the end of the stream.

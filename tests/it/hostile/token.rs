@@ -2,7 +2,7 @@
 
 use super::KEYS;
 use super::message::MessageFuzzer;
-use crate::client::Client;
+use crate::client::GrpcTestClient;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
 use jsonwebtoken::{Algorithm, EncodingKey, Header};
@@ -15,12 +15,12 @@ const METADATA_KEYS: [&str; 2] = ["token", "authorization"];
 const TOO_LONG: usize = 40_000;
 
 /// Pool of malformed and unusual tokens.
-pub(super) struct TokenPool(Vec<Vec<u8>>);
+pub(super) struct MalformedTokenPool(Vec<Vec<u8>>);
 
-impl TokenPool {
+impl MalformedTokenPool {
     /// Builds the pool of tokens from altered copies of a fresh `root` token, and from strings that were never valid
     /// tokens.
-    pub(super) async fn collect(anonymous: &Client) -> TokenPool {
+    pub(super) async fn collect(anonymous: &GrpcTestClient) -> MalformedTokenPool {
         let valid = anonymous.login("root", "rootpw").await.unwrap_or_default();
         let (start, end) = valid.split_at(valid.len() / 2);
         let index = valid.rsplit('.').next().unwrap_or_default();
@@ -51,7 +51,7 @@ impl TokenPool {
         .into();
         texts.push(vec![0xe9, 0xff, b'.', b'1']);
         texts.extend(unusual_jwts().into_iter().map(String::into_bytes));
-        TokenPool(texts)
+        MalformedTokenPool(texts)
     }
 
     /// Picks the credential for a message, as a gRPC metadata key and a token. The token is `valid` in 70 % of calls

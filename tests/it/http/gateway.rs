@@ -4,7 +4,7 @@ use super::client::{HttpResponse, curl, http_request};
 use crate::certificates::{TLS_DIR, etcdctl_with_cert, tls_flags};
 use crate::etcd::{EtcdCluster, EtcdVersion};
 use crate::etcdctl::{set_up_auth, set_up_auth_with};
-use crate::harness::Cluster;
+use crate::harness::GatehouseCluster;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use serde_json::{Value, json};
@@ -191,7 +191,7 @@ fn json_gateway_responses_match_etcd() {
     }
     let (etcd, cluster) = (
         EtcdCluster::start(),
-        Cluster::start_in_memory(&["--bcrypt-cost=4"]),
+        GatehouseCluster::start_in_memory(&["--bcrypt-cost=4"]),
     );
     let mut theirs = GatewayClient::new(etcd.address());
     let mut ours = GatewayClient::new(cluster.members[0].address());
@@ -212,8 +212,8 @@ fn json_gateway_responses_match_etcd() {
 }
 
 #[test]
-fn invalid_token_is_rejected_with_401_on_json_calls() {
-    let cluster = Cluster::start_in_memory(&["--bcrypt-cost=4"]);
+fn json_gateway_rejects_invalid_token_with_401() {
+    let cluster = GatehouseCluster::start_in_memory(&["--bcrypt-cost=4"]);
     let address = cluster.members[0].address();
     set_up_auth(&address);
     let mut server = GatewayClient::new(address.clone());
@@ -246,9 +246,9 @@ fn invalid_token_is_rejected_with_401_on_json_calls() {
 /// The client certificate might belong to a proxy between the browser and the member, so its CN must not identify the
 /// caller.
 #[test]
-fn certificate_cn_does_not_authenticate_json_calls() {
+fn certificate_cn_does_not_authenticate_json_gateway_calls() {
     let certificate = format!("{TLS_DIR}/member.crt");
-    let cluster = Cluster::start_tls(1, &tls_flags(Path::new(&certificate)));
+    let cluster = GatehouseCluster::start_tls(1, &tls_flags(Path::new(&certificate)));
     set_up_auth_with(&etcdctl_with_cert(&cluster, "nameless"));
     let url = format!("{}/v3/kv/range", cluster.members[0].client_url());
     for (name, expected) in [

@@ -4,7 +4,7 @@ use super::client::{curl, http_request, send_raw};
 use crate::certificates::{TLS_DIR, tls_flags};
 use crate::etcd::{EtcdCluster, EtcdVersion};
 use crate::etcdctl::{Etcdctl, set_up_auth};
-use crate::harness::{Cluster, free_port};
+use crate::harness::{GatehouseCluster, free_port};
 use std::path::Path;
 
 const HEALTHY: &str = r#"{"health":"true","reason":""}"#;
@@ -12,7 +12,7 @@ const HEALTHY: &str = r#"{"health":"true","reason":""}"#;
 /// The health endpoints serve anonymous callers even while auth is enabled.
 #[test]
 fn health_endpoints_need_no_token() {
-    let cluster = Cluster::start_in_memory(&["--bcrypt-cost=4"]);
+    let cluster = GatehouseCluster::start_in_memory(&["--bcrypt-cost=4"]);
     let address = cluster.members[0].address();
     set_up_auth(&address);
     let body = |target: &str| http_request(&address, &format!("GET {target}"), &[], "").body;
@@ -29,7 +29,7 @@ fn health_endpoints_need_no_token() {
 
 #[test]
 fn health_reports_alarm_unless_it_is_excluded() {
-    let cluster = Cluster::start_in_memory(&["--quota-backend-bytes=1000"]);
+    let cluster = GatehouseCluster::start_in_memory(&["--quota-backend-bytes=1000"]);
     let address = cluster.members[0].address();
     let etcdctl = Etcdctl::anonymous(&address);
     let full = "x".repeat(1_000);
@@ -49,8 +49,8 @@ fn health_reports_alarm_unless_it_is_excluded() {
 
 /// The version in the `/version` response must be the one that `etcdctl endpoint status` prints.
 #[test]
-fn http_version_matches_grpc_status_version() {
-    let cluster = Cluster::start_in_memory(&[]);
+fn http_version_endpoint_matches_version_in_grpc_status_response() {
+    let cluster = GatehouseCluster::start_in_memory(&[]);
     let address = cluster.members[0].address();
     let versions = http_request(&address, "GET /version", &[], "").json();
     let version = versions["etcdserver"].as_str().unwrap();
@@ -66,7 +66,7 @@ fn unsupported_methods_and_paths_are_rejected_like_etcd() {
     if EtcdVersion::installed().is_none() {
         return;
     }
-    let (etcd, cluster) = (EtcdCluster::start(), Cluster::start_in_memory(&[]));
+    let (etcd, cluster) = (EtcdCluster::start(), GatehouseCluster::start_in_memory(&[]));
     for request_line in [
         "POST /health",
         "HEAD /version",
@@ -93,7 +93,7 @@ fn metrics_and_http_ports_serve_only_their_own_endpoints() {
         format!("--listen-metrics-urls=http://127.0.0.1:{metrics}"),
         format!("--listen-client-http-urls=http://127.0.0.1:{http}"),
     ];
-    let cluster = Cluster::start(1, &flags.each_ref().map(String::as_str));
+    let cluster = GatehouseCluster::start(1, &flags.each_ref().map(String::as_str));
     let (metrics, http) = (format!("127.0.0.1:{metrics}"), format!("127.0.0.1:{http}"));
     let clients = cluster.members[0].address();
     let status = |address: &str, target| http_request(address, target, &[], "").status;
@@ -112,9 +112,9 @@ fn metrics_and_http_ports_serve_only_their_own_endpoints() {
 
 #[test]
 fn client_port_serves_http1_and_http2_with_and_without_tls() {
-    let plain = Cluster::start_in_memory(&[]);
+    let plain = GatehouseCluster::start_in_memory(&[]);
     let certificate = format!("{TLS_DIR}/member.crt");
-    let secured = Cluster::start_tls(1, &tls_flags(Path::new(&certificate)));
+    let secured = GatehouseCluster::start_tls(1, &tls_flags(Path::new(&certificate)));
     let plain = format!("{}/health", plain.members[0].client_url());
     let secured = format!("{}/health", secured.members[0].client_url());
     let [authority, own, key] =

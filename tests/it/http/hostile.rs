@@ -1,14 +1,14 @@
 //! Tests of malformed, oversized and stalled HTTP requests, and of the CORS and host checks.
 
 use super::client::{HttpResponse, http_request, send_raw};
-use crate::harness::{Cluster, WAIT_TIMEOUT};
+use crate::harness::{GatehouseCluster, WAIT_TIMEOUT};
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
 #[test]
 fn malformed_json_bodies_are_rejected_promptly() {
-    let cluster = Cluster::start_in_memory(&[]);
+    let cluster = GatehouseCluster::start_in_memory(&[]);
     let address = cluster.members[0].address();
     let nested = r#"{"success":[{"request_txn":"#.repeat(20_000);
     for (path, body) in [
@@ -41,7 +41,7 @@ fn malformed_json_bodies_are_rejected_promptly() {
 
 #[test]
 fn stalled_requests_do_not_block_other_clients() {
-    let cluster = Cluster::start_in_memory(&[]);
+    let cluster = GatehouseCluster::start_in_memory(&[]);
     let address = cluster.members[0].address();
     let partial_requests = [
         "POST /v3/kv/put HTTP/1.1\r\nContent-Length: 1000\r\n\r\n{",
@@ -65,8 +65,8 @@ fn stalled_requests_do_not_block_other_clients() {
 const GROWTH_BYTES_MAX: u64 = 256 << 20;
 
 #[test]
-fn oversized_and_ambiguous_requests_are_rejected_with_bounded_memory() {
-    let cluster = Cluster::start_in_memory(&[]);
+fn oversized_or_conflicting_http_requests_are_rejected_with_bounded_memory() {
+    let cluster = GatehouseCluster::start_in_memory(&[]);
     let (member, address) = (&cluster.members[0], cluster.members[0].address());
     let before = member.memory_bytes("VmRSS");
     let put = "POST /v3/kv/put HTTP/1.1\r\nHost: m\r\nConnection: close\r\n";
@@ -114,7 +114,7 @@ fn ten_thousand_idle_connections_do_not_slow_other_clients() {
     const CONNECTIONS: usize = 10_000;
     // The test needs a file descriptor for the client end of each connection. The server has its own limit.
     rlimit::increase_nofile_limit(u64::MAX).unwrap();
-    let cluster = Cluster::start_in_memory(&[]);
+    let cluster = GatehouseCluster::start_in_memory(&[]);
     let (member, address) = (&cluster.members[0], cluster.members[0].address());
     let before = member.memory_bytes("VmRSS");
     let idle: Vec<TcpStream> = (0..CONNECTIONS)
@@ -155,7 +155,7 @@ fn cors_and_host_whitelist_flags_are_enforced() {
         "--cors=https://here.example",
         "--host-whitelist=127.0.0.1,db.example",
     ];
-    let cluster = Cluster::start_in_memory(&flags);
+    let cluster = GatehouseCluster::start_in_memory(&flags);
     let address = cluster.members[0].address();
     let health = |headers: &[&str]| {
         let response = http_request(&address, "GET /health", headers, "");
@@ -180,7 +180,7 @@ fn cors_and_host_whitelist_flags_are_enforced() {
 
 #[test]
 fn disabled_gateway_returns_404_for_json_calls() {
-    let cluster = Cluster::start_in_memory(&["--enable-grpc-gateway=false"]);
+    let cluster = GatehouseCluster::start_in_memory(&["--enable-grpc-gateway=false"]);
     let address = cluster.members[0].address();
     let response = http_request(&address, "POST /v3/kv/range", &[], r#"{"key":"Zm9v"}"#);
     assert_eq!(response.status, 404);

@@ -3,7 +3,7 @@
 use super::client::http_request;
 use crate::etcd::{EtcdCluster, EtcdVersion};
 use crate::etcdctl::{Etcdctl, set_up_auth};
-use crate::harness::{Cluster, eventually, free_port, scratch_dir};
+use crate::harness::{GatehouseCluster, eventually, free_port, scratch_dir};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io::Write as _;
@@ -84,7 +84,7 @@ fn documented_rows(head: &str) -> Vec<(Vec<String>, Vec<String>)> {
 
 #[test]
 fn documented_metrics_match_served_metrics() {
-    let cluster = Cluster::start(2, &["--metrics=extensive"]);
+    let cluster = GatehouseCluster::start(2, &["--metrics=extensive"]);
     let address = cluster.members[0].address();
     http_request(&address, "GET /readyz", &[], "");
     let metrics = MetricsScrape::fetch(&address);
@@ -116,7 +116,7 @@ fn every_etcd_metric_is_served_or_documented_as_missing() {
         return;
     }
     let etcd = EtcdCluster::start_in(scratch_dir(), 2, &["--metrics=extensive".to_owned()]);
-    let cluster = Cluster::start(2, &["--metrics=extensive"]);
+    let cluster = GatehouseCluster::start(2, &["--metrics=extensive"]);
     let own = MetricsScrape::fetch(&cluster.members[0].address());
     // etcd exports the peer round-trip metric only after a while.
     let theirs = eventually("etcd's peer round-trip metric", || {
@@ -151,7 +151,7 @@ fn every_etcd_metric_is_served_or_documented_as_missing() {
 
 #[test]
 fn metrics_track_requests_and_expose_no_users_keys_or_passwords() {
-    let cluster = Cluster::start_in_memory(&["--bcrypt-cost=4"]);
+    let cluster = GatehouseCluster::start_in_memory(&["--bcrypt-cost=4"]);
     let address = cluster.members[0].address();
     let before = MetricsScrape::fetch(&address);
     let (root, alice) = set_up_auth(&address);
@@ -206,8 +206,8 @@ fn metrics_track_requests_and_expose_no_users_keys_or_passwords() {
 }
 
 #[test]
-fn watch_and_lease_metrics_are_counted() {
-    let cluster = Cluster::start_in_memory(&[]);
+fn watch_and_lease_metrics_reflect_client_activity() {
+    let cluster = GatehouseCluster::start_in_memory(&[]);
     let address = cluster.members[0].address();
     let etcdctl = Etcdctl::anonymous(&address);
     let watch = etcdctl.run_in_background("watch foo");
@@ -245,7 +245,7 @@ fn watch_and_lease_metrics_are_counted() {
 
 #[test]
 fn leader_failure_shows_in_peer_metrics() {
-    let mut cluster = Cluster::start(3, &[]);
+    let mut cluster = GatehouseCluster::start(3, &[]);
     let is_leader =
         |address: &str| MetricsScrape::fetch(address).sum("etcd_server_is_leader", &[]) == 1.0;
     let mut leader = cluster.members.iter().map(|member| member.address());
@@ -276,13 +276,13 @@ fn leader_failure_shows_in_peer_metrics() {
 }
 
 #[test]
-fn metrics_are_served_on_metrics_and_http_ports() {
+fn metrics_are_served_on_both_the_metrics_port_and_the_http_port() {
     let (metrics, http) = (free_port(), free_port());
     let flags = [
         format!("--listen-metrics-urls=http://127.0.0.1:{metrics}"),
         format!("--listen-client-http-urls=http://127.0.0.1:{http}"),
     ];
-    let cluster = Cluster::start(1, &flags.each_ref().map(String::as_str));
+    let cluster = GatehouseCluster::start(1, &flags.each_ref().map(String::as_str));
     for port in [metrics, http] {
         let metrics = MetricsScrape::fetch(&format!("127.0.0.1:{port}"));
         assert_eq!(metrics.sum("etcd_server_has_leader", &[]), 1.0);
@@ -292,7 +292,7 @@ fn metrics_are_served_on_metrics_and_http_ports() {
 
 #[test]
 fn promtool_reports_no_warnings_beyond_those_for_etcd() {
-    let cluster = Cluster::start(2, &["--metrics=extensive"]);
+    let cluster = GatehouseCluster::start(2, &["--metrics=extensive"]);
     let address = cluster.members[0].address();
     http_request(&address, "GET /readyz", &[], "");
     let own =

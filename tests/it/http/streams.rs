@@ -1,7 +1,7 @@
 //! Tests of streaming calls on the JSON gateway, which sends each response as one line as soon as it is ready.
 
 use super::client::http_request;
-use crate::harness::{Cluster, WAIT_TIMEOUT};
+use crate::harness::{GatehouseCluster, WAIT_TIMEOUT};
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::TcpStream;
 
@@ -31,7 +31,7 @@ fn next_json_line(stream: &mut BufReader<TcpStream>) -> String {
 
 #[test]
 fn json_watch_streams_each_event_as_it_happens() {
-    let cluster = Cluster::start_in_memory(&[]);
+    let cluster = GatehouseCluster::start_in_memory(&[]);
     let address = cluster.members[0].address();
     let mut watch = open(
         &address,
@@ -53,8 +53,8 @@ fn json_watch_streams_each_event_as_it_happens() {
 }
 
 #[test]
-fn concatenated_json_requests_are_answered_in_order() {
-    let cluster = Cluster::start_in_memory(&[]);
+fn concatenated_json_requests_in_one_body_are_answered_in_order() {
+    let cluster = GatehouseCluster::start_in_memory(&[]);
     let address = cluster.members[0].address();
     for id in [1, 2] {
         let grant = format!(r#"{{"ID":{id},"TTL":600}}"#);

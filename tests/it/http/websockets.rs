@@ -3,7 +3,7 @@
 use super::client::http_request;
 use crate::etcd::{EtcdCluster, EtcdVersion};
 use crate::etcdctl::{Etcdctl, set_up_auth_with};
-use crate::harness::{Cluster, WAIT_TIMEOUT};
+use crate::harness::{GatehouseCluster, WAIT_TIMEOUT};
 use serde_json::{Value, json};
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::TcpStream;
@@ -95,7 +95,7 @@ fn check_watch_and_range(address: &str) {
 
 #[test]
 fn watch_and_range_work_over_websocket() {
-    let cluster = Cluster::start_in_memory(&[]);
+    let cluster = GatehouseCluster::start_in_memory(&[]);
     check_watch_and_range(&cluster.members[0].address());
     if EtcdVersion::installed().is_some() {
         check_watch_and_range(&EtcdCluster::start().address());
@@ -104,7 +104,7 @@ fn watch_and_range_work_over_websocket() {
 
 #[test]
 fn websocket_token_is_read_from_subprotocol_header() {
-    let cluster = Cluster::start_in_memory(&["--bcrypt-cost=4"]);
+    let cluster = GatehouseCluster::start_in_memory(&["--bcrypt-cost=4"]);
     let address = cluster.members[0].address();
     let anonymous = Etcdctl::anonymous(&address);
     anonymous.run("put foo bar").assert_stdout("OK\n");
@@ -134,7 +134,7 @@ fn websocket_token_is_read_from_subprotocol_header() {
 
 #[test]
 fn closing_websocket_cancels_its_call() {
-    let cluster = Cluster::start_in_memory(&[]);
+    let cluster = GatehouseCluster::start_in_memory(&[]);
     let address = cluster.members[0].address();
     // A lock waiter's key is deleted when its client disconnects.
     let mut holder = WebSocketClient::open(&address, "/v3/lock/lock", "");
@@ -155,7 +155,7 @@ fn closing_websocket_cancels_its_call() {
 
 #[test]
 fn websocket_rejects_invalid_request_and_disallowed_origin() {
-    let cluster = Cluster::start_in_memory(&["--cors=https://here.example"]);
+    let cluster = GatehouseCluster::start_in_memory(&["--cors=https://here.example"]);
     let address = cluster.members[0].address();
     let allowed_origin = "Origin: https://here.example\r\n";
     for invalid in ["hello", "[1]"] {

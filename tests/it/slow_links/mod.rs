@@ -6,14 +6,14 @@ mod relayed_cluster;
 use crate::client::block_on;
 use crate::harness::gatehouse;
 use gatehouse::pb::etcdserverpb as pb;
-use relay::LinkConfig;
+use relay::NetworkLinkConfig;
 use relayed_cluster::{RelayedCluster, RelayedClusterConfig};
 
 #[test]
-fn put_that_takes_several_election_timeouts_causes_no_election() {
-    let link = LinkConfig {
+fn slow_put_lasting_several_election_timeouts_causes_no_election() {
+    let link = NetworkLinkConfig {
         bits_per_second: Some(2_000_000),
-        ..LinkConfig::with_round_trip_ms(10)
+        ..NetworkLinkConfig::with_round_trip_ms(10)
     };
     let cluster = RelayedCluster::start(gatehouse, RelayedClusterConfig::with_link(link));
     block_on(async {
@@ -31,7 +31,7 @@ fn cluster_forms_over_tls_when_connecting_takes_over_a_second() {
     let setup = RelayedClusterConfig {
         election_ms: 2_000,
         peer_tls: true,
-        ..RelayedClusterConfig::with_link(LinkConfig::with_round_trip_ms(400))
+        ..RelayedClusterConfig::with_link(NetworkLinkConfig::with_round_trip_ms(400))
     };
     let cluster = RelayedCluster::start(gatehouse, setup);
     block_on(async {

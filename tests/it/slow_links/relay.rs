@@ -16,15 +16,15 @@ const BUFFER_BYTES: usize = 256 << 10;
 
 /// Latency and bandwidth of the emulated network link to a member.
 #[derive(Clone, Copy)]
-pub(crate) struct LinkConfig {
+pub(crate) struct NetworkLinkConfig {
     pub(crate) round_trip: Duration,
     /// Bandwidth in each direction, shared by all connections.
     pub(crate) bits_per_second: Option<u32>,
 }
 
-impl LinkConfig {
-    pub(crate) fn with_round_trip_ms(ms: u64) -> LinkConfig {
-        LinkConfig {
+impl NetworkLinkConfig {
+    pub(crate) fn with_round_trip_ms(ms: u64) -> NetworkLinkConfig {
+        NetworkLinkConfig {
             round_trip: Duration::from_millis(ms),
             bits_per_second: None,
         }
@@ -32,13 +32,13 @@ impl LinkConfig {
 }
 
 /// TCP relay that forwards connections to a loopback port until it is dropped.
-pub(crate) struct Relay {
+pub(crate) struct TcpRelay {
     pub(crate) port: u16,
     stopped: Arc<AtomicBool>,
 }
 
-impl Relay {
-    pub(crate) fn start(target_port: u16, link: LinkConfig) -> Relay {
+impl TcpRelay {
+    pub(crate) fn start(target_port: u16, link: NetworkLinkConfig) -> TcpRelay {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
         let port = listener.local_addr().unwrap().port();
         let stopped = Arc::new(AtomicBool::new(false));
@@ -62,11 +62,11 @@ impl Relay {
                 });
             }
         });
-        Relay { port, stopped }
+        TcpRelay { port, stopped }
     }
 }
 
-impl Drop for Relay {
+impl Drop for TcpRelay {
     fn drop(&mut self) {
         self.stopped.store(true, Ordering::Relaxed);
         // Connect once to wake the thread that is blocked in `accept`.
@@ -76,7 +76,12 @@ impl Drop for Relay {
 
 /// Forwards the data of one direction of a connection, with the latency and bandwidth of `link`, until either end
 /// closes the connection.
-fn forward(mut from: TcpStream, mut to: TcpStream, link: LinkConfig, busy_until: &Mutex<Instant>) {
+fn forward(
+    mut from: TcpStream,
+    mut to: TcpStream,
+    link: NetworkLinkConfig,
+    busy_until: &Mutex<Instant>,
+) {
     let _ = to.set_nodelay(true);
     let (sent, in_transit) = mpsc::channel::<(Instant, Vec<u8>)>();
     spawn(move || {

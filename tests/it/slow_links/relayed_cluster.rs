@@ -1,8 +1,8 @@
 //! Test cluster whose members reach each other through relays, while clients connect directly. It can run Gatehouse or
 //! etcd, because both accept the same flags.
 
-use super::relay::{LinkConfig, Relay};
-use crate::client::Client;
+use super::relay::{NetworkLinkConfig, TcpRelay};
+use crate::client::GrpcTestClient;
 use crate::harness::{WAIT_TIMEOUT, free_port};
 use gatehouse::pb::etcdserverpb as pb;
 use gatehouse::platform::{Channel, ChannelOptions};
@@ -17,7 +17,7 @@ const CERTIFICATES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/testda
 #[derive(Clone, Copy)]
 pub(crate) struct RelayedClusterConfig {
     pub(crate) members: usize,
-    pub(crate) link: LinkConfig,
+    pub(crate) link: NetworkLinkConfig,
     /// Election timeout in milliseconds. The heartbeat interval is a tenth of it.
     pub(crate) election_ms: u64,
     pub(crate) peer_tls: bool,
@@ -25,7 +25,7 @@ pub(crate) struct RelayedClusterConfig {
 
 impl RelayedClusterConfig {
     /// Returns options for three members with the default timeouts and without TLS.
-    pub(crate) fn with_link(link: LinkConfig) -> RelayedClusterConfig {
+    pub(crate) fn with_link(link: NetworkLinkConfig) -> RelayedClusterConfig {
         RelayedClusterConfig {
             members: 3,
             link,
@@ -40,7 +40,7 @@ pub(crate) struct RelayedCluster {
     /// Client address (`host:port`) of each member.
     addresses: Vec<String>,
     children: Vec<Child>,
-    _relays: Vec<Relay>,
+    _relays: Vec<TcpRelay>,
     directory: TempDir,
 }
 
@@ -51,8 +51,8 @@ impl RelayedCluster {
         let scheme = if setup.peer_tls { "https" } else { "http" };
         let url = |port: u16| format!("{scheme}://127.0.0.1:{port}");
         let ports: Vec<u16> = (0..setup.members).map(|_| free_port()).collect();
-        let relays = ports.iter().map(|port| Relay::start(*port, setup.link));
-        let relays: Vec<Relay> = relays.collect();
+        let relays = ports.iter().map(|port| TcpRelay::start(*port, setup.link));
+        let relays: Vec<TcpRelay> = relays.collect();
         let all = relays.iter().enumerate();
         let all: Vec<String> = all
             .map(|(at, relay)| format!("m{at}={}", url(relay.port)))
@@ -91,8 +91,8 @@ impl RelayedCluster {
         }
     }
 
-    pub(crate) fn client(&self, member: usize) -> Client {
-        Client::from_channel(self.channel(member))
+    pub(crate) fn client(&self, member: usize) -> GrpcTestClient {
+        GrpcTestClient::from_channel(self.channel(member))
     }
 
     /// Opens a channel without keepalive pings, because etcd disconnects a client that keeps pinging during a long

@@ -245,7 +245,7 @@ fn folders_have_no_dependency_cycles() {
 
 /// Tests the cycle detection itself, on a synthetic crate of four files.
 #[test]
-fn file_cycle_is_detected_through_every_kind_of_path() {
+fn file_dependency_cycle_is_detected_through_every_kind_of_rust_path() {
     let check = |one: &str, other: &str, expected: bool| {
         let file = |path: &str, text: &str| SourceFile {
             path: path.to_owned(),
@@ -290,7 +290,7 @@ fn file_cycle_is_detected_through_every_kind_of_path() {
 
 /// Folders can form a cycle even if no files do.
 #[test]
-fn folder_cycle_is_detected_at_any_depth() {
+fn folder_dependency_cycle_is_detected_at_any_depth() {
     let check = |uses: &[(&str, &str)], expected: &[(&str, &str)]| {
         let files = [
             "mod", "a/mod", "a/one", "a/two", "b/mod", "b/one", "b/two", "c",

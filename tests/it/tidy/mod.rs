@@ -163,7 +163,7 @@ fn every_test_named_in_behaviours_document_exists() {
 }
 
 #[test]
-fn grpc_status_codes_are_assigned_in_one_file() {
+fn errors_are_mapped_to_grpc_status_codes_in_only_one_file() {
     let except = [
         "src/api/grpc/status.rs",
         // The mirror is a gRPC client, so it reads status codes.
@@ -182,7 +182,7 @@ fn grpc_status_codes_are_assigned_in_one_file() {
 }
 
 #[test]
-fn protobuf_types_are_used_only_in_boundary_modules() {
+fn protobuf_types_are_used_only_in_the_modules_allowed_to_use_them() {
     let except = [
         "src/api",
         "src/wire",
@@ -200,7 +200,7 @@ fn protobuf_types_are_used_only_in_boundary_modules() {
 }
 
 #[test]
-fn time_and_randomness_come_only_from_platform() {
+fn only_the_platform_module_uses_system_time_and_randomness() {
     let words = [
         "SystemTime",
         "std::time::Instant",
@@ -222,7 +222,7 @@ fn time_and_randomness_come_only_from_platform() {
 }
 
 #[test]
-fn every_select_is_biased() {
+fn every_select_macro_is_biased_for_determinism() {
     let mut found = Vec::new();
     for source in sources(&["src", "sim", "live"]) {
         let lines: Vec<&str> = source.text.lines().collect();
@@ -365,7 +365,7 @@ fn secret_types_do_not_implement_display() {
 /// An exemption is a behaviour that the history checker deliberately tolerates. Each row of `docs/exemptions.md` must
 /// quote the sentence of the documentation that allows the behaviour.
 #[test]
-fn every_checker_exemption_quotes_the_manual() {
+fn every_behaviour_the_checker_tolerates_is_backed_by_a_quote_from_the_docs() {
     let docs = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs");
     let read = |name: &str| fs::read_to_string(docs.join(name)).expect("the document exists");
     let unwrapped = |text: &str| text.split_whitespace().collect::<Vec<_>>().join(" ");

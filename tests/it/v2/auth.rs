@@ -1,23 +1,23 @@
 //! Tests of v2 users and roles, and of enabling and disabling v2 auth.
 
-use super::server_pair::ServerPair;
+use super::server_pair::V2ServerPair;
 use serde_json::{Value, json};
 
 /// Creates or updates the user or role `name` with a PUT request.
-fn put(servers: &ServerPair, collection: &str, name: &str, body: Value) -> (u16, Value) {
+fn put(servers: &V2ServerPair, collection: &str, name: &str, body: Value) -> (u16, Value) {
     servers.send(
         &format!("PUT /v2/auth/{collection}/{name}"),
         &body.to_string(),
     )
 }
 
-fn put_user(servers: &ServerPair, body: Value) -> (u16, Value) {
+fn put_user(servers: &V2ServerPair, body: Value) -> (u16, Value) {
     put(servers, "users", "u", body)
 }
 
 #[test]
-fn name_in_body_must_match_name_in_url() {
-    let servers = ServerPair::start();
+fn v2_user_or_role_name_in_body_must_match_name_in_url() {
+    let servers = V2ServerPair::start();
     assert_eq!(
         put_user(&servers, json!({ "user": "other", "password": "pw" })).0,
         400
@@ -30,8 +30,8 @@ fn name_in_body_must_match_name_in_url() {
 }
 
 #[test]
-fn empty_user_update_turns_null_roles_into_empty_list() {
-    let servers = ServerPair::start();
+fn v2_user_update_without_changes_turns_null_roles_into_empty_list() {
+    let servers = V2ServerPair::start();
     let (status, response) = put_user(&servers, json!({ "user": "u", "password": "pw" }));
     assert_eq!(
         (status, response),
@@ -48,8 +48,8 @@ fn empty_user_update_turns_null_roles_into_empty_list() {
 
 /// Each list in a request can be missing, `null` or empty, and clients distinguish these cases.
 #[test]
-fn null_and_empty_lists_are_returned_as_sent() {
-    let servers = ServerPair::start();
+fn v2_null_and_empty_json_lists_are_returned_as_sent() {
+    let servers = V2ServerPair::start();
     let lists = [
         ("missing", None),
         ("null", Some(json!(null))),
@@ -100,7 +100,7 @@ fn null_and_empty_lists_are_returned_as_sent() {
 
 #[test]
 fn granted_roles_are_added_to_existing_roles() {
-    let servers = ServerPair::start();
+    let servers = V2ServerPair::start();
     let roles = json!({ "user": "u", "password": "pw", "roles": ["role1"] });
     assert_eq!(put_user(&servers, roles).0, 200);
     let (_, response) = put_user(
@@ -111,8 +111,8 @@ fn granted_roles_are_added_to_existing_roles() {
 }
 
 #[test]
-fn duplicate_grant_and_revoke_of_missing_role_are_rejected() {
-    let servers = ServerPair::start();
+fn v2_granting_a_role_twice_or_revoking_an_ungranted_role_is_rejected() {
+    let servers = V2ServerPair::start();
     put_user(
         &servers,
         json!({ "user": "u", "password": "pw", "roles": ["role1"] }),
@@ -143,7 +143,7 @@ fn duplicate_grant_and_revoke_of_missing_role_are_rejected() {
 
 #[test]
 fn empty_password_in_update_keeps_current_password() {
-    let servers = ServerPair::start();
+    let servers = V2ServerPair::start();
     servers.set_up_auth(&[("u", &["/u"], &["/u"])]);
     let change = r#"{"user":"u","password":"","grant":["x"]}"#;
     servers.send_ok_as("root:pw", "PUT /v2/auth/users/u", change);
@@ -152,8 +152,8 @@ fn empty_password_in_update_keeps_current_password() {
 }
 
 #[test]
-fn key_patterns_are_granted_and_revoked() {
-    let servers = ServerPair::start();
+fn v2_key_patterns_are_granted_to_and_revoked_from_roles() {
+    let servers = V2ServerPair::start();
     let role = |body: Value| put(&servers, "roles", "r", body);
     let kv = |read: Value, write: Value| json!({ "kv": { "read": read, "write": write } });
     assert_eq!(role(json!({ "role": "r" })).0, 201);
@@ -175,8 +175,8 @@ fn key_patterns_are_granted_and_revoked() {
 }
 
 #[test]
-fn revoking_ungranted_pattern_is_ignored_if_request_changes_something() {
-    let servers = ServerPair::start();
+fn v2_revoking_ungranted_key_pattern_fails_only_if_nothing_else_changes() {
+    let servers = V2ServerPair::start();
     let kv = json!({ "kv": { "read": ["/none"] } });
     let role = |body: Value| put(&servers, "roles", "r", body);
     role(json!({ "role": "r", "permissions": { "kv": { "read": ["/a"], "write": [] } } }));
@@ -187,7 +187,7 @@ fn revoking_ungranted_pattern_is_ignored_if_request_changes_something() {
 
 #[test]
 fn users_and_roles_are_listed_in_name_order() {
-    let servers = ServerPair::start();
+    let servers = V2ServerPair::start();
     assert_eq!(
         servers.send("GET /v2/auth/users", "").1,
         json!({ "users": null })
@@ -218,7 +218,7 @@ fn users_and_roles_are_listed_in_name_order() {
 
 #[test]
 fn root_reads_and_deletes_users_and_roles_while_auth_is_enabled() {
-    let servers = ServerPair::start();
+    let servers = V2ServerPair::start();
     servers.set_up_auth(&[("u", &["/u"], &[])]);
     let (_, response) = servers.send_as("root:pw", "GET /v2/auth/users/u", "");
     assert_eq!(
@@ -250,8 +250,8 @@ fn root_reads_and_deletes_users_and_roles_while_auth_is_enabled() {
 }
 
 #[test]
-fn put_creates_or_updates_user() {
-    let servers = ServerPair::start();
+fn v2_put_request_creates_or_updates_user() {
+    let servers = V2ServerPair::start();
     let (status, _) = put_user(&servers, json!({ "user": "u", "password": "pw" }));
     assert_eq!(status, 201);
     let (status, response) = put_user(&servers, json!({ "user": "u", "grant": ["r"] }));
@@ -296,8 +296,8 @@ fn put_creates_or_updates_user() {
 }
 
 #[test]
-fn write_grant_keeps_read_permissions() {
-    let servers = ServerPair::start();
+fn v2_granting_write_permission_keeps_existing_read_permissions() {
+    let servers = V2ServerPair::start();
     let kv = |read: Value, write: Value| json!({ "kv": { "read": read, "write": write } });
     let role = |body: Value| put(&servers, "roles", "r", body);
     let read = kv(json!(["/r"]), json!([]));
@@ -308,8 +308,8 @@ fn write_grant_keeps_read_permissions() {
 }
 
 #[test]
-fn root_role_is_immutable_and_other_roles_are_created_once() {
-    let servers = ServerPair::start();
+fn v2_root_role_is_immutable_and_other_roles_cannot_be_created_twice() {
+    let servers = V2ServerPair::start();
     assert_eq!(
         put(&servers, "roles", "root", json!({ "role": "root" })).0,
         403
@@ -333,8 +333,8 @@ fn root_role_is_immutable_and_other_roles_are_created_once() {
 }
 
 #[test]
-fn auth_enable_requires_root_user_and_creates_guest_role() {
-    let servers = ServerPair::start();
+fn v2_auth_enable_requires_root_user_and_creates_guest_role() {
+    let servers = V2ServerPair::start();
     assert_eq!(servers.send("DELETE /v2/auth/enable", "").0, 409);
     assert_eq!(servers.send("PUT /v2/auth/enable", "").0, 409);
     servers.set_up_auth(&[]);
@@ -359,7 +359,7 @@ fn auth_enable_requires_root_user_and_creates_guest_role() {
 
 #[test]
 fn invalid_json_body_is_rejected() {
-    let servers = ServerPair::start();
+    let servers = V2ServerPair::start();
     for body in [
         "",
         "not json",
@@ -382,7 +382,7 @@ fn invalid_json_body_is_rejected() {
 
 #[test]
 fn user_and_role_endpoints_require_administrator() {
-    let servers = ServerPair::start();
+    let servers = V2ServerPair::start();
     servers.set_up_auth(&[("u", &["*"], &["*"])]);
     let denied = json!({ "message": "Insufficient credentials" });
     for credentials in ["", "u:pw", "root:bad"] {
@@ -408,7 +408,7 @@ fn user_and_role_endpoints_require_administrator() {
 
 #[test]
 fn users_are_returned_with_permissions_of_their_roles() {
-    let servers = ServerPair::start();
+    let servers = V2ServerPair::start();
     put(&servers, "roles", "r", json!({ "role": "r" }));
     put_user(
         &servers,
@@ -424,8 +424,8 @@ fn users_are_returned_with_permissions_of_their_roles() {
 }
 
 #[test]
-fn unknown_user_role_path_or_method_returns_error_status() {
-    let servers = ServerPair::start();
+fn v2_auth_api_rejects_unknown_user_role_path_or_method() {
+    let servers = V2ServerPair::start();
     assert_eq!(servers.send("GET /v2/auth/users/nobody", "").0, 404);
     assert_eq!(servers.send("GET /v2/auth/roles/nothing", "").0, 404);
     assert_eq!(servers.send("GET /v2/auth/users/a/b", "").0, 400);
@@ -441,7 +441,7 @@ fn unknown_user_role_path_or_method_returns_error_status() {
 
 #[test]
 fn user_list_omits_roles_that_do_not_exist() {
-    let servers = ServerPair::start();
+    let servers = V2ServerPair::start();
     put_user(
         &servers,
         json!({ "user": "u", "password": "pw", "roles": ["none"] }),
@@ -456,7 +456,7 @@ fn user_list_omits_roles_that_do_not_exist() {
 /// Follows the steps of etcd's own end-to-end tests.
 #[test]
 fn etcdctl_v2_manages_users_and_roles() {
-    let servers = ServerPair::start();
+    let servers = V2ServerPair::start();
     let ctl = |arguments: &[&str]| {
         let output = std::process::Command::new("etcdctl")
             .env("ETCDCTL_API", "2")
@@ -510,7 +510,7 @@ fn etcdctl_v2_manages_users_and_roles() {
 
 #[test]
 fn json_field_names_are_case_insensitive() {
-    let servers = ServerPair::start();
+    let servers = V2ServerPair::start();
     put_user(
         &servers,
         json!({ "User": "u", "PASSWORD": "pw", "Roles": ["a", "b"] }),

@@ -1,8 +1,8 @@
 //! Tests of malformed and unusual v2 requests. Invalid input must produce an error in etcd's format, and the member
 //! must keep running.
 
-use super::server_pair::{FORM, ServerPair};
-use crate::harness::Cluster;
+use super::server_pair::{FORM, V2ServerPair};
+use crate::harness::GatehouseCluster;
 use crate::http::client::{http_request, send_raw};
 use serde_json::json;
 
@@ -23,7 +23,7 @@ const INVALID_REQUESTS: &[(&str, &str, &str, &str)] = &[
 
 #[test]
 fn invalid_input_returns_400_and_member_keeps_serving() {
-    let cluster = Cluster::start(1, &["--enable-v2", "--bcrypt-cost=4"]);
+    let cluster = GatehouseCluster::start(1, &["--enable-v2", "--bcrypt-cost=4"]);
     let address = cluster.members[0].address();
     let check = |request_line: &str, header: &str, body: &str, error: &str| {
         let response = http_request(&address, request_line, &[header], body);
@@ -51,8 +51,8 @@ fn invalid_input_returns_400_and_member_keeps_serving() {
 
 /// A malformed form or `Content-Type` header must not write anything, in particular not an empty value.
 #[test]
-fn malformed_form_or_content_type_writes_nothing() {
-    let servers = ServerPair::start();
+fn v2_request_with_malformed_form_or_content_type_writes_nothing() {
+    let servers = V2ServerPair::start();
     servers.send_ok("PUT /v2/keys/a", "value=1");
     for form in [
         "a=b;value=2",
@@ -99,7 +99,7 @@ fn malformed_form_or_content_type_writes_nothing() {
 
 #[test]
 fn non_canonical_path_redirects_to_canonical_path() {
-    let servers = ServerPair::start();
+    let servers = V2ServerPair::start();
     for path in [
         "/v2/keys//a",
         "//v2/keys/a",
@@ -128,7 +128,7 @@ fn non_canonical_path_redirects_to_canonical_path() {
 /// A key name may contain bytes that are not UTF-8, such as Latin-1 letters. JSON cannot represent them exactly.
 #[test]
 fn key_name_may_be_invalid_utf8() {
-    let servers = ServerPair::start();
+    let servers = V2ServerPair::start();
     servers.send_ok("PUT /v2/keys/d/m%fcller", "value=1");
     servers.send_ok("PUT /v2/keys/d/m%fdller", "value=2");
     let (_, response) = servers.send("GET /v2/keys/d/m%fcller", "");
@@ -142,7 +142,7 @@ fn key_name_may_be_invalid_utf8() {
 /// The size limit for v2 request bodies is independent of `--max-request-bytes`, which applies only to the v3 API.
 #[test]
 fn request_body_is_limited_to_ten_mebibytes() {
-    let cluster = Cluster::start(3, &["--enable-v2", "--max-request-bytes=2000"]);
+    let cluster = GatehouseCluster::start(3, &["--enable-v2", "--max-request-bytes=2000"]);
     let address = cluster.members[0].address();
     let max_length = (10 << 20) - "value=".len();
     let value = format!("value={}", "x".repeat(max_length));
@@ -164,7 +164,7 @@ fn request_body_is_limited_to_ten_mebibytes() {
 
 #[test]
 fn v2_endpoints_return_404_without_enable_v2() {
-    let cluster = Cluster::start(1, &[]);
+    let cluster = GatehouseCluster::start(1, &[]);
     let address = cluster.members[0].address();
     for request_line in [
         "GET /v2/keys",
@@ -182,7 +182,7 @@ fn v2_endpoints_return_404_without_enable_v2() {
 
 #[test]
 fn url_special_characters_are_allowed_in_key_names() {
-    let servers = ServerPair::start();
+    let servers = V2ServerPair::start();
     for name in [
         "a%20b", "a+b", "a%2Fb", "%C3%BC", "a&b=c;d", "%25", "x:y", "~", "a%3Fb",
     ] {
@@ -199,7 +199,7 @@ fn url_special_characters_are_allowed_in_key_names() {
 
 #[test]
 fn invalid_or_unknown_path_is_rejected() {
-    let servers = ServerPair::start();
+    let servers = V2ServerPair::start();
     for (request_line, status) in [
         ("PUT /v2/keys/%zz", 400),
         ("PUT /v2/keys/a%", 400),
@@ -211,9 +211,9 @@ fn invalid_or_unknown_path_is_rejected() {
 }
 
 #[test]
-fn internal_cluster_failure_returns_error_code_300() {
+fn v2_internal_cluster_failure_returns_error_code_300() {
     // A cluster at version 0.1 does not support v2 writes.
-    let cluster = Cluster::start(1, &["--enable-v2", "--emulated-version=0.1"]);
+    let cluster = GatehouseCluster::start(1, &["--enable-v2", "--emulated-version=0.1"]);
     let address = cluster.members[0].address();
     let response = http_request(&address, "PUT /v2/keys/a", &[], "");
     assert_eq!(

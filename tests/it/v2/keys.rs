@@ -1,12 +1,12 @@
 //! Tests of v2 keys and directories.
 
-use super::server_pair::{FORM, ServerPair};
+use super::server_pair::{FORM, V2ServerPair};
 use crate::http::client::http_request;
 use serde_json::json;
 
 #[test]
-fn invalid_index_is_rejected() {
-    let servers = ServerPair::start();
+fn v2_request_with_invalid_index_parameter_is_rejected() {
+    let servers = V2ServerPair::start();
     for index in ["foo", "1.5", "-1", "+1", ""] {
         for name in ["prevIndex", "waitIndex"] {
             let (status, response) = servers.send(&format!("GET /v2/keys/a?{name}={index}"), "");
@@ -21,7 +21,7 @@ fn invalid_index_is_rejected() {
 
 #[test]
 fn invalid_ttl_is_rejected() {
-    let servers = ServerPair::start();
+    let servers = V2ServerPair::start();
     for ttl in ["foo", "-1", "1.5"] {
         let (status, response) = servers.send("PUT /v2/keys/a", &format!("value=1&ttl={ttl}"));
         assert_eq!(
@@ -33,8 +33,8 @@ fn invalid_ttl_is_rejected() {
 }
 
 #[test]
-fn boolean_options_are_parsed_as_in_go() {
-    let servers = ServerPair::start();
+fn v2_boolean_options_accept_the_same_spellings_as_go_parse_bool() {
+    let servers = V2ServerPair::start();
     servers.send_ok("PUT /v2/keys/a", "value=1");
     for name in [
         "recursive",
@@ -74,8 +74,8 @@ fn boolean_options_are_parsed_as_in_go() {
 
 /// The server validates every option of a request, even one that the method does not use.
 #[test]
-fn write_options_are_validated_on_get_head_and_delete() {
-    let servers = ServerPair::start();
+fn v2_write_options_are_validated_even_on_get_head_and_delete_requests() {
+    let servers = V2ServerPair::start();
     servers.send_ok("PUT /v2/keys/a", "value=1");
     for (options, expected) in [
         ("prevExist=x", 400),
@@ -97,16 +97,16 @@ fn write_options_are_validated_on_get_head_and_delete() {
 }
 
 #[test]
-fn empty_prev_value_is_rejected() {
-    let servers = ServerPair::start();
+fn v2_empty_prev_value_parameter_is_rejected() {
+    let servers = V2ServerPair::start();
     let (status, response) = servers.send("PUT /v2/keys/a", "value=1&prevValue=");
     assert_eq!((status, &response["errorCode"]), (400, &json!(201)));
     assert_eq!(servers.send("DELETE /v2/keys/a?prevValue=", "").0, 400);
 }
 
 #[test]
-fn wait_option_is_allowed_only_on_get() {
-    let servers = ServerPair::start();
+fn v2_wait_parameter_is_allowed_only_on_get_requests() {
+    let servers = V2ServerPair::start();
     for method in ["HEAD", "PUT", "DELETE"] {
         assert_eq!(
             servers
@@ -119,7 +119,7 @@ fn wait_option_is_allowed_only_on_get() {
 
 #[test]
 fn malformed_form_is_rejected_and_other_content_types_are_ignored() {
-    let pair = ServerPair::start();
+    let pair = V2ServerPair::start();
     for (headers, body) in [([FORM], "value=%zz"), (["Content-Type: ;"], "value=1")] {
         let responses = pair.send_without_comparing("PUT /v2/keys/a", &headers, body);
         for (status, response) in responses {
@@ -144,7 +144,7 @@ fn malformed_form_is_rejected_and_other_content_types_are_ignored() {
 
 #[test]
 fn form_body_overrides_url_parameters() {
-    let servers = ServerPair::start();
+    let servers = V2ServerPair::start();
     let (_, response) = servers.send("PUT /v2/keys/a?value=url", "value=body&value=second");
     assert_eq!(response["node"]["value"], "body");
     // The body of a DELETE is ignored.
@@ -153,8 +153,8 @@ fn form_body_overrides_url_parameters() {
 }
 
 #[test]
-fn empty_ttl_never_expires_and_zero_ttl_expires_immediately() {
-    let servers = ServerPair::start();
+fn v2_key_with_empty_ttl_never_expires_and_with_zero_ttl_expires_at_once() {
+    let servers = V2ServerPair::start();
     let (_, response) = servers.send("PUT /v2/keys/a", "value=1&ttl=");
     assert_eq!(response["node"]["ttl"], json!(null));
     servers.send_ok("PUT /v2/keys/b", "value=1&ttl=0");
@@ -168,8 +168,8 @@ fn empty_ttl_never_expires_and_zero_ttl_expires_immediately() {
 }
 
 #[test]
-fn prev_exist_false_differs_from_omitted_prev_exist() {
-    let servers = ServerPair::start();
+fn v2_put_with_prev_exist_false_fails_on_existing_key_unlike_plain_put() {
+    let servers = V2ServerPair::start();
     assert_eq!(
         servers.send("PUT /v2/keys/a", "value=1&prevExist=false").0,
         201
@@ -185,8 +185,8 @@ fn prev_exist_false_differs_from_omitted_prev_exist() {
 }
 
 #[test]
-fn refresh_requires_ttl_and_no_value() {
-    let servers = ServerPair::start();
+fn v2_ttl_refresh_requires_a_ttl_and_must_not_have_a_value() {
+    let servers = V2ServerPair::start();
     servers.send_ok("PUT /v2/keys/a", "value=1&ttl=100");
     let (status, response) = servers.send("PUT /v2/keys/a", "value=2&ttl=100&refresh=true");
     assert_eq!((status, &response["errorCode"]), (400, &json!(211)));
@@ -205,7 +205,7 @@ fn refresh_requires_ttl_and_no_value() {
 
 #[test]
 fn unsupported_methods_return_405() {
-    let servers = ServerPair::start();
+    let servers = V2ServerPair::start();
     for method in ["CONNECT", "TRACE", "PATCH"] {
         assert_eq!(servers.send(&format!("{method} /v2/keys/a"), "").0, 405);
     }
@@ -213,7 +213,7 @@ fn unsupported_methods_return_405() {
 
 #[test]
 fn put_returns_201_for_new_key_and_200_for_existing_key() {
-    let servers = ServerPair::start();
+    let servers = V2ServerPair::start();
     let (status, response) = servers.send("PUT /v2/keys/a", "value=1");
     assert_eq!((status, &response["prevNode"]), (201, &json!(null)));
     let (status, response) = servers.send("PUT /v2/keys/a", "value=2");
@@ -230,8 +230,8 @@ fn put_returns_201_for_new_key_and_200_for_existing_key() {
 }
 
 #[test]
-fn prev_exist_selects_create_or_update() {
-    let servers = ServerPair::start();
+fn v2_prev_exist_parameter_selects_between_create_and_update() {
+    let servers = V2ServerPair::start();
     assert_eq!(
         servers.send("PUT /v2/keys/a", "value=1&prevExist=true").0,
         404
@@ -261,8 +261,8 @@ fn prev_exist_selects_create_or_update() {
 }
 
 #[test]
-fn compare_and_swap_checks_index_value_or_both() {
-    let servers = ServerPair::start();
+fn v2_compare_and_swap_checks_previous_index_value_or_both() {
+    let servers = V2ServerPair::start();
     servers.send_ok("PUT /v2/keys/a", "value=old");
     for (form, expected) in [
         ("value=Y&prevIndex=#9", 412),
@@ -288,7 +288,7 @@ fn compare_and_swap_checks_index_value_or_both() {
 
 #[test]
 fn deleting_directory_requires_dir_or_recursive_option() {
-    let servers = ServerPair::start();
+    let servers = V2ServerPair::start();
     servers.send_ok("PUT /v2/keys/a", "value=1");
     let (status, response) = servers.send("DELETE /v2/keys/a", "");
     assert_eq!((status, &response["prevNode"]["value"]), (200, &json!("1")));
@@ -305,7 +305,7 @@ fn deleting_directory_requires_dir_or_recursive_option() {
 
 #[test]
 fn compare_and_delete_checks_index_and_value() {
-    let servers = ServerPair::start();
+    let servers = V2ServerPair::start();
     servers.send_ok("PUT /v2/keys/a", "value=old");
     for (conditions, expected) in [
         ("prevIndex=#9", 412),
@@ -321,8 +321,8 @@ fn compare_and_delete_checks_index_and_value() {
 }
 
 #[test]
-fn post_creates_in_order_keys_named_after_their_index() {
-    let servers = ServerPair::start();
+fn v2_post_creates_sequential_keys_named_after_their_creation_index() {
+    let servers = V2ServerPair::start();
     for (directory, name) in [
         ("q", "/q/#1"),
         ("q", "/q/#2"),
@@ -343,8 +343,8 @@ fn post_creates_in_order_keys_named_after_their_index() {
 }
 
 #[test]
-fn directory_get_lists_one_level_unless_recursive() {
-    let servers = ServerPair::start();
+fn v2_get_on_directory_lists_one_level_unless_recursive() {
+    let servers = V2ServerPair::start();
     for key in ["foo", "d/x", "d/_hidden", "d/e/y", "d/e/z", "_top/a"] {
         servers.send_ok(&format!("PUT /v2/keys/{key}"), "value=1");
     }
@@ -378,8 +378,8 @@ fn directory_get_lists_one_level_unless_recursive() {
 }
 
 #[test]
-fn head_responds_like_get_without_body() {
-    let servers = ServerPair::start();
+fn v2_head_request_responds_like_get_but_without_body() {
+    let servers = V2ServerPair::start();
     assert_eq!(servers.send("HEAD /v2/keys/a", "").0, 404);
     servers.send_ok("PUT /v2/keys/a", "value=1");
     let (status, body) = servers.send("HEAD /v2/keys/a", "");

@@ -1,14 +1,14 @@
 //! Tests of v2 authentication and key permissions, for users, guests and client certificates.
 
-use super::server_pair::{ServerPair, basic_auth};
+use super::server_pair::{V2ServerPair, basic_auth};
 use crate::certificates::{TLS_DIR, tls_flags};
-use crate::harness::Cluster;
+use crate::harness::GatehouseCluster;
 use crate::http::client::{curl, http_request};
 use std::path::Path;
 
 /// Sends each request in `rows` to both Gatehouse and etcd, and asserts its HTTP status. A row is (credentials,
 /// request, expected status).
-fn assert_statuses(servers: &ServerPair, rows: &[(&str, &str, u16)]) {
+fn assert_statuses(servers: &V2ServerPair, rows: &[(&str, &str, u16)]) {
     for (credentials, request_line, expected) in rows {
         let (status, response) = servers.send_as(credentials, request_line, "");
         assert_eq!(
@@ -20,7 +20,7 @@ fn assert_statuses(servers: &ServerPair, rows: &[(&str, &str, u16)]) {
 
 /// Replaces the `guest` role, which allows everything by default, with one that may only read the keys that match the
 /// patterns in `read`.
-fn restrict_guests(servers: &ServerPair, read: &[&str]) {
+fn restrict_guests(servers: &V2ServerPair, read: &[&str]) {
     servers.send_ok_as("root:pw", "DELETE /v2/auth/roles/guest", "");
     let role = serde_json::json!({
         "role": "guest",
@@ -30,8 +30,8 @@ fn restrict_guests(servers: &ServerPair, read: &[&str]) {
 }
 
 #[test]
-fn read_and_write_patterns_are_independent() {
-    let servers = ServerPair::start();
+fn v2_read_and_write_permissions_are_independent() {
+    let servers = V2ServerPair::start();
     servers.send_ok("PUT /v2/keys/dir/x", "value=1");
     servers.send_ok("PUT /v2/keys/exact", "value=1");
     servers.set_up_auth(&[
@@ -55,8 +55,8 @@ fn read_and_write_patterns_are_independent() {
 }
 
 #[test]
-fn recursive_request_requires_wildcard_pattern() {
-    let servers = ServerPair::start();
+fn v2_recursive_request_requires_permission_with_wildcard_pattern() {
+    let servers = V2ServerPair::start();
     servers.send_ok("PUT /v2/keys/dir/sub/x", "value=1");
     servers.set_up_auth(&[
         ("star", &["/dir*"], &["/dir*"]),
@@ -76,8 +76,8 @@ fn recursive_request_requires_wildcard_pattern() {
 
 /// Covers the request that `etcdctl ls /app/` sends, and other requests about a directory's contents.
 #[test]
-fn wildcard_pattern_covers_its_directory_with_trailing_slash() {
-    let servers = ServerPair::start();
+fn v2_wildcard_permission_covers_its_directory_if_path_has_trailing_slash() {
+    let servers = V2ServerPair::start();
     for key in ["app/x", "app/sub/y", "other"] {
         servers.send_ok(&format!("PUT /v2/keys/{key}"), "value=1");
     }
@@ -126,7 +126,7 @@ fn wildcard_pattern_covers_its_directory_with_trailing_slash() {
 
 #[test]
 fn root_has_all_permissions() {
-    let servers = ServerPair::start();
+    let servers = V2ServerPair::start();
     servers.set_up_auth(&[]);
     restrict_guests(&servers, &[]);
     assert_statuses(
@@ -141,8 +141,8 @@ fn root_has_all_permissions() {
 }
 
 #[test]
-fn exact_pattern_matches_one_key_and_wildcard_matches_prefix() {
-    let servers = ServerPair::start();
+fn v2_exact_permission_matches_one_key_and_wildcard_matches_prefix() {
+    let servers = V2ServerPair::start();
     for key in ["foo", "foobar", "dir/x"] {
         servers.send_ok(&format!("PUT /v2/keys/{key}"), "value=1");
     }
@@ -165,7 +165,7 @@ fn exact_pattern_matches_one_key_and_wildcard_matches_prefix() {
 
 #[test]
 fn wrong_credentials_are_denied_all_access() {
-    let servers = ServerPair::start();
+    let servers = V2ServerPair::start();
     servers.send_ok("PUT /v2/keys/foo", "value=1");
     servers.set_up_auth(&[("u", &["*"], &["*"])]);
     // Guests may access every key, but a caller with wrong credentials is not treated as a guest.
@@ -184,7 +184,7 @@ fn wrong_credentials_are_denied_all_access() {
 
 #[test]
 fn empty_user_name_is_rejected() {
-    let servers = ServerPair::start();
+    let servers = V2ServerPair::start();
     servers.set_up_auth(&[]);
     for header in [basic_auth("", "pw"), basic_auth("", "")] {
         let response = http_request(servers.address(), "GET /v2/keys", &[&header], "");
@@ -194,7 +194,7 @@ fn empty_user_name_is_rejected() {
 
 #[test]
 fn anonymous_caller_has_permissions_of_guest_role() {
-    let servers = ServerPair::start();
+    let servers = V2ServerPair::start();
     for key in ["foo", "bar"] {
         servers.send_ok(&format!("PUT /v2/keys/{key}"), "value=1");
     }
@@ -221,7 +221,7 @@ fn anonymous_caller_has_permissions_of_guest_role() {
 
 #[test]
 fn permission_from_any_one_role_is_sufficient() {
-    let servers = ServerPair::start();
+    let servers = V2ServerPair::start();
     servers.send_ok("PUT /v2/keys/foo", "value=1");
     servers.set_up_auth(&[("one", &["/x"], &[]), ("two", &["/foo"], &[])]);
     let user = r#"{"user":"u","password":"pw","roles":["none","one","two"]}"#;
@@ -237,7 +237,7 @@ fn permission_from_any_one_role_is_sufficient() {
 
 #[test]
 fn malformed_authorization_header_is_not_treated_as_guest() {
-    let servers = ServerPair::start();
+    let servers = V2ServerPair::start();
     servers.send_ok("PUT /v2/keys/foo", "value=1");
     let headers = [
         "Authorization: Bearer abc",
@@ -276,7 +276,7 @@ fn malformed_authorization_header_is_not_treated_as_guest() {
 
 #[test]
 fn basic_auth_requires_exact_user_name_and_password() {
-    let servers = ServerPair::start();
+    let servers = V2ServerPair::start();
     servers.send_ok("PUT /v2/keys/foo", "value=1");
     servers.set_up_auth(&[("u", &["/foo"], &[])]);
     restrict_guests(&servers, &[]);
@@ -301,7 +301,7 @@ fn basic_auth_requires_exact_user_name_and_password() {
 
 #[test]
 fn member_discovery_and_stats_endpoints_need_no_credentials() {
-    let servers = ServerPair::start();
+    let servers = V2ServerPair::start();
     servers.set_up_auth(&[]);
     restrict_guests(&servers, &[]);
     for request_line in [
@@ -338,7 +338,7 @@ fn client_certificate_cn_identifies_v2_user() {
     let certificate = format!("{TLS_DIR}/member.crt");
     let mut flags = tls_flags(Path::new(&certificate));
     flags.extend(["--enable-v2", "--bcrypt-cost=4"].map(ToOwned::to_owned));
-    let cluster = Cluster::start_tls(1, &flags);
+    let cluster = GatehouseCluster::start_tls(1, &flags);
     let url = format!("{}/v2", cluster.members[0].client_url());
     let status_of = |name: &str, method: &str, path: &str, body: &str| {
         let authority = format!("{TLS_DIR}/ca.crt");

@@ -5,7 +5,7 @@
 //! the test.
 
 use crate::etcd::{EtcdCluster, EtcdVersion};
-use crate::harness::Cluster;
+use crate::harness::GatehouseCluster;
 use crate::http::client::{HttpResponse, http_request};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
@@ -20,10 +20,10 @@ struct V2Server {
 }
 
 /// Gatehouse member and, if etcd is installed, an etcd member, whose v2 responses are compared.
-pub(super) struct ServerPair {
+pub(super) struct V2ServerPair {
     servers: Vec<V2Server>,
     /// Server processes, which are killed on drop.
-    _running: (Cluster, Option<EtcdCluster>),
+    _running: (GatehouseCluster, Option<EtcdCluster>),
 }
 
 /// Returns the header line for HTTP Basic authentication.
@@ -34,9 +34,9 @@ pub(crate) fn basic_auth(user: &str, password: &str) -> String {
 
 pub(crate) const FORM: &str = "Content-Type: application/x-www-form-urlencoded";
 
-impl ServerPair {
-    pub(super) fn start() -> ServerPair {
-        let cluster = Cluster::start(1, &["--enable-v2", "--bcrypt-cost=4"]);
+impl V2ServerPair {
+    pub(super) fn start() -> V2ServerPair {
+        let cluster = GatehouseCluster::start(1, &["--enable-v2", "--bcrypt-cost=4"]);
         let etcd = EtcdVersion::installed().map(|_| {
             let flags = ["--enable-v2".to_owned()];
             EtcdCluster::start_in(crate::harness::scratch_dir(), 1, &flags)
@@ -58,7 +58,7 @@ impl ServerPair {
                 base_index,
             }
         };
-        ServerPair {
+        V2ServerPair {
             servers: servers.into_iter().map(server).collect(),
             _running: (cluster, etcd),
         }

@@ -1,7 +1,7 @@
 //! Tests of the v2 statistics that a leader reports about itself and its followers.
 
 use crate::etcd::{EtcdCluster, EtcdVersion};
-use crate::harness::{Cluster, eventually, scratch_dir};
+use crate::harness::{GatehouseCluster, eventually, scratch_dir};
 use crate::http::client::http_request;
 use serde_json::{Value, json};
 
@@ -45,8 +45,8 @@ fn leader_stats(addresses: &[String]) -> [Value; 2] {
 }
 
 #[test]
-fn leader_stats_report_start_times_latencies_and_counts() {
-    let cluster = Cluster::start(3, &["--enable-v2"]);
+fn v2_leader_stats_report_start_times_latencies_and_request_counts() {
+    let cluster = GatehouseCluster::start(3, &["--enable-v2"]);
     let addresses: Vec<String> = cluster.members.iter().map(|m| m.address()).collect();
     let [own, followers] = leader_stats(&addresses);
     assert_eq!(own["state"], "StateLeader");

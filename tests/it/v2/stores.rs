@@ -1,21 +1,21 @@
 //! Tests of how v2 data is stored: across restarts with and without `--enable-v2`, and under the quota.
 
-use crate::client::{Client, block_on};
-use crate::harness::Cluster;
+use crate::client::{GrpcTestClient, block_on};
+use crate::harness::GatehouseCluster;
 use crate::http::client::http_request;
 use crate::v2::server_pair::FORM;
 
-fn get(cluster: &Cluster, key: &str) -> u16 {
+fn get(cluster: &GatehouseCluster, key: &str) -> u16 {
     let request_line = format!("GET /v2/keys/{key}");
     http_request(&cluster.members[0].address(), &request_line, &[], "").status
 }
 
 #[test]
 fn v2_data_survives_restart_with_v2_api_disabled() {
-    let mut cluster = Cluster::start(1, &[]);
+    let mut cluster = GatehouseCluster::start(1, &[]);
     assert_eq!(get(&cluster, ""), 404);
     let mut starts = 1;
-    let mut restart_with = |cluster: &mut Cluster, flag: &str| {
+    let mut restart_with = |cluster: &mut GatehouseCluster, flag: &str| {
         let member = &mut cluster.members[0];
         assert!(member.terminate().success());
         member.flags.retain(|flag| !flag.starts_with("--enable-v2"));
@@ -40,7 +40,7 @@ fn v2_data_survives_restart_with_v2_api_disabled() {
 /// As in etcd, the quota applies only to the v3 store.
 #[test]
 fn quota_does_not_apply_to_v2_keys() {
-    let cluster = Cluster::start(1, &["--enable-v2", "--quota-backend-bytes=200000"]);
+    let cluster = GatehouseCluster::start(1, &["--enable-v2", "--quota-backend-bytes=200000"]);
     let address = cluster.members[0].address();
     let value = "x".repeat(90_000);
     for key in ["a", "b", "c"] {
@@ -53,7 +53,7 @@ fn quota_does_not_apply_to_v2_keys() {
         assert_eq!(put.status, 201);
     }
     let written = block_on(async {
-        let client = Client::anonymous(&address);
+        let client = GrpcTestClient::anonymous(&address);
         let mut written = 0;
         while client.set("foo", &value).await.is_ok() {
             written += 1;

@@ -1,6 +1,6 @@
 //! Tests of v2 watches (`wait=true`).
 
-use super::server_pair::ServerPair;
+use super::server_pair::V2ServerPair;
 use crate::harness::eventually;
 use crate::http::client::{HttpResponse, http_request};
 use serde_json::{Value, json};
@@ -9,7 +9,7 @@ use std::time::Duration;
 
 /// Starts the v2 watch `what` (a key path with its query) on both servers, and sends the requests in `meanwhile` while
 /// the watch is waiting. Returns the watch's event, which must be the same on both servers.
-fn watch_during(servers: &ServerPair, what: &str, meanwhile: &[(&str, &str)]) -> Value {
+fn watch_during(servers: &V2ServerPair, what: &str, meanwhile: &[(&str, &str)]) -> Value {
     let what = format!("GET /v2/keys/{what}");
     thread::scope(|scope| {
         let waiting = scope.spawn(|| servers.send(&what, ""));
@@ -25,8 +25,8 @@ fn watch_during(servers: &ServerPair, what: &str, meanwhile: &[(&str, &str)]) ->
 }
 
 #[test]
-fn watch_returns_next_change() {
-    let servers = ServerPair::start();
+fn v2_watch_returns_the_next_change() {
+    let servers = V2ServerPair::start();
     servers.send_ok("PUT /v2/keys/a", "value=old");
     let response = watch_during(
         &servers,
@@ -49,8 +49,8 @@ fn watch_returns_next_change() {
 }
 
 #[test]
-fn watch_with_wait_index_skips_earlier_changes() {
-    let servers = ServerPair::start();
+fn v2_watch_with_wait_index_skips_earlier_changes() {
+    let servers = V2ServerPair::start();
     for value in ["one", "two", "three"] {
         servers.send_ok("PUT /v2/keys/a", &format!("value={value}"));
     }
@@ -65,7 +65,7 @@ fn watch_with_wait_index_skips_earlier_changes() {
 
 #[test]
 fn key_watch_fires_when_parent_directory_expires_or_is_deleted() {
-    let servers = ServerPair::start();
+    let servers = V2ServerPair::start();
     servers.send_ok("PUT /v2/keys/d", "dir=true&ttl=2");
     servers.send_ok("PUT /v2/keys/d/a", "value=1");
     let response = watch_during(&servers, "d/a?wait=true", &[]);
@@ -86,8 +86,8 @@ fn key_watch_fires_when_parent_directory_expires_or_is_deleted() {
 }
 
 #[test]
-fn watch_from_cleared_history_returns_error_code_401() {
-    let servers = ServerPair::start();
+fn v2_watch_from_index_older_than_event_history_returns_error_code_401() {
+    let servers = V2ServerPair::start();
     let address = servers.address();
     for number in 0..1001 {
         let what = format!("PUT /v2/keys/a?value={number}");
@@ -105,7 +105,7 @@ fn watch_from_cleared_history_returns_error_code_401() {
 
 #[test]
 fn streaming_watch_sends_one_line_per_change() {
-    let servers = ServerPair::start();
+    let servers = V2ServerPair::start();
     let address = servers.address().to_owned();
     let what = "/v2/keys/d?wait=true&stream=true&recursive=true";
     let reading = thread::spawn(move || {

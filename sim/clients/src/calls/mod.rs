@@ -26,7 +26,7 @@ pub use outcome::code_name;
 
 use crate::environment::ClientEnvironment;
 use crate::plan::ExternalJwt;
-use crate::token::Token;
+use crate::token::ClientToken;
 use gatehouse::pb::etcdserverpb::auth_client::AuthClient;
 use gatehouse::pb::etcdserverpb::cluster_client::ClusterClient;
 use gatehouse::pb::etcdserverpb::kv_client::KvClient;
@@ -51,20 +51,20 @@ type SendResult = Result<(Reply, Option<AsciiMetadataValue>), Status>;
 
 /// The parameters of one call.
 #[derive(Clone, Copy, Debug)]
-pub struct Call<'c> {
+pub struct CallParams<'c> {
     /// Number of the member to send the call to, starting at 1.
     pub member: u64,
     /// The operation to send.
     pub op: &'c Op,
     /// The token to attach, if any.
-    pub token: Option<&'c Token>,
+    pub token: Option<&'c ClientToken>,
     /// Timeout of the whole call.
     pub timeout: Duration,
 }
 
 /// The protocol over which a call is sent.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Transport {
+pub(crate) enum CallTransport {
     Grpc,
     Json,
 }
@@ -77,7 +77,7 @@ pub struct CompletedCall {
     /// The outcome as the client saw it: success, a definite error, or unknown.
     pub outcome: Outcome,
     /// The token, if the call was a successful login.
-    pub token: Option<Token>,
+    pub token: Option<ClientToken>,
 }
 
 /// A client that holds connections to the members and records each of its calls in the history.
@@ -125,18 +125,18 @@ impl RecordingClient {
     }
 
     /// Makes a call over gRPC and waits for it to finish.
-    pub async fn call(&mut self, call: Call<'_>) -> CompletedCall {
-        self.call_over(Transport::Grpc, call).await
+    pub async fn call(&mut self, call: CallParams<'_>) -> CompletedCall {
+        self.call_over(CallTransport::Grpc, call).await
     }
 
     /// Makes a call over `transport` and waits for it to finish.
     pub(crate) async fn call_over(
         &mut self,
-        transport: Transport,
-        call: Call<'_>,
+        transport: CallTransport,
+        call: CallParams<'_>,
     ) -> CompletedCall {
         let op = self.election_revisions.fill_in_revision(call.op);
-        let call = Call { op: &op, ..call };
+        let call = CallParams { op: &op, ..call };
         let token = call.token.map(|token| token.login);
         let number = self
             .environment
@@ -145,13 +145,13 @@ impl RecordingClient {
         let result = self.send(channel, transport, number, call).await;
         match &result {
             Ok((reply, _)) => self.election_revisions.record_campaign(&op, reply),
-            Err(status) => self.after_failure(call.member, status),
+            Err(status) => self.disconnect_on_timeout(call.member, status),
         }
         self.record_end(number, call, result)
     }
 
     /// Records the end of call `number`.
-    fn record_end(&self, number: u64, call: Call<'_>, result: SendResult) -> CompletedCall {
+    fn record_end(&self, number: u64, call: CallParams<'_>, result: SendResult) -> CompletedCall {
         let (outcome, token) = match result {
             Ok((reply, token)) => (Outcome::Ok(Box::new(reply)), token),
             Err(status) => (outcome::classify(&status), None),
@@ -180,7 +180,7 @@ impl RecordingClient {
 
     /// Obtains a JWT without a login: reads the auth revision from a member, then signs a JWT with that revision on the
     /// client side. The result has no token if the member returned no auth revision.
-    pub async fn issue(&mut self, call: Call<'_>, issue: &ExternalJwt) -> CompletedCall {
+    pub async fn issue(&mut self, call: CallParams<'_>, issue: &ExternalJwt) -> CompletedCall {
         let called = self.call(call).await;
         let auth_status = match &called.outcome {
             Outcome::Ok(reply) => reply.auth,
@@ -202,7 +202,7 @@ impl RecordingClient {
     pub async fn hashes(
         &mut self,
         member: u64,
-        token: Option<&Token>,
+        token: Option<&ClientToken>,
         timeout: Duration,
     ) -> Result<HashKvResponse, Status> {
         let mut client = MaintenanceClient::new(self.channel(member));
@@ -211,7 +211,7 @@ impl RecordingClient {
         attach_token(&mut request, token.map(|token| token.text.clone()));
         let result = await_with_timeout(timeout, client.hash_kv(request)).await;
         if let Err(status) = &result {
-            self.after_failure(member, status);
+            self.disconnect_on_timeout(member, status);
         }
         result
     }
@@ -226,7 +226,7 @@ impl RecordingClient {
 
     /// Drops the connection to `member` if `status` is a timeout, because the connection may be dead. The next call
     /// opens a new one.
-    fn after_failure(&mut self, member: u64, status: &Status) {
+    fn disconnect_on_timeout(&mut self, member: u64, status: &Status) {
         if status.code() == Code::DeadlineExceeded && !is_unsent(status) {
             self.channels.remove(&member);
         }
@@ -235,15 +235,15 @@ impl RecordingClient {
     async fn send(
         &self,
         channel: Channel,
-        transport: Transport,
+        transport: CallTransport,
         number: u64,
-        call: Call<'_>,
+        call: CallParams<'_>,
     ) -> SendResult {
         let wire = self.call_context(channel, number, call);
         let op = self.environment.outward(call.op);
         let (reply, token) = match transport {
-            Transport::Grpc => wire.send(&op).await?,
-            Transport::Json => (wire.json(&op).await?, None),
+            CallTransport::Grpc => wire.send(&op).await?,
+            CallTransport::Json => (wire.json(&op).await?, None),
         };
         Ok((self.environment.inward(call.op, reply), token))
     }
@@ -252,7 +252,7 @@ impl RecordingClient {
         &'c self,
         channel: Channel,
         number: u64,
-        call: Call<'c>,
+        call: CallParams<'c>,
     ) -> CallContext<'c> {
         CallContext {
             kv: KvClient::new(channel.clone()),
@@ -285,26 +285,26 @@ struct CallContext<'c> {
     /// Channel for plain HTTP requests.
     http: Channel,
     number: u64,
-    token: Option<&'c Token>,
+    token: Option<&'c ClientToken>,
     timeout: Duration,
     /// Provides the actual passwords and raft IDs for the placeholders and member numbers in the plan.
     environment: &'c dyn ClientEnvironment,
 }
 
-/// Returns a `Token` for the token `text` that call number `call` produced. For a JWT, also records the claims in the
+/// Returns a `ClientToken` for the token `text` that call number `call` produced. For a JWT, also records the claims in the
 /// history.
 fn record_token(
     call: u64,
     text: AsciiMetadataValue,
     is_forged: bool,
     environment: &dyn ClientEnvironment,
-) -> Token {
+) -> ClientToken {
     let signed = text.to_str().ok();
     let signed = signed.and_then(|text| environment.signed(call, text, is_forged));
     if let Some(signed) = signed {
         environment.event(What::Signed(Box::new(signed)));
     }
-    Token { login: call, text }
+    ClientToken { login: call, text }
 }
 
 fn attach_token<T>(request: &mut Request<T>, token: Option<AsciiMetadataValue>) {

@@ -3,7 +3,7 @@
 //! In a history, each client has at most one call in flight. The second concurrent call of client `a` is therefore
 //! recorded under the name `a#2`, and so on.
 
-use super::{Call, CompletedCall, RecordingClient, Transport, reply};
+use super::{CallParams, CallTransport, CompletedCall, RecordingClient, reply};
 use futures_util::future::join_all;
 use futures_util::stream;
 use gatehouse::pb::etcdserverpb as pb;
@@ -16,8 +16,8 @@ impl RecordingClient {
     /// lease IDs.
     pub(crate) async fn call_many(
         &mut self,
-        transport: Transport,
-        call: Call<'_>,
+        transport: CallTransport,
+        call: CallParams<'_>,
         count: u64,
     ) -> Vec<CompletedCall> {
         let ops: Vec<Op> = (0..count)
@@ -26,10 +26,10 @@ impl RecordingClient {
         let token = call.token.map(|token| token.login);
         let mut calls = Vec::with_capacity(ops.len());
         for (lane, op) in (1..).zip(&ops) {
-            let client = self.lane_name(lane);
+            let client = self.concurrent_call_client_name(lane);
             calls.push((
                 self.environment.invoke(&client, call.member, token, op),
-                Call { op, ..call },
+                CallParams { op, ..call },
             ));
         }
         let channel = self.channel(call.member);
@@ -45,7 +45,7 @@ impl RecordingClient {
             .await
         };
         for error in completed.iter().filter_map(|(_, error)| error.as_ref()) {
-            self.after_failure(call.member, error);
+            self.disconnect_on_timeout(call.member, error);
         }
         completed
             .into_iter()
@@ -55,7 +55,7 @@ impl RecordingClient {
 
     /// Returns the client name under which the history records the `lane`-th concurrent call, counting from 1. On the
     /// first use of a name, also records that the name uses this client's certificate.
-    fn lane_name(&mut self, lane: u64) -> String {
+    fn concurrent_call_client_name(&mut self, lane: u64) -> String {
         if lane == 1 {
             return self.name.clone();
         }
@@ -79,7 +79,7 @@ impl RecordingClient {
     async fn renew_on_one_stream(
         &self,
         channel: gatehouse::platform::Channel,
-        calls: &[(u64, Call<'_>)],
+        calls: &[(u64, CallParams<'_>)],
     ) -> Vec<(CompletedCall, Option<Status>)> {
         let Some((first, call)) = calls.first() else {
             return Vec::new();

@@ -7,11 +7,11 @@
 mod resume;
 mod retry;
 
-use crate::calls::{Call, CompletedCall, RecordingClient, Transport};
+use crate::calls::{CallParams, CallTransport, CompletedCall, RecordingClient};
 use crate::environment::ClientEnvironment;
-use crate::plan::{DEFAULT_SESSION, MemberSelector, Step, TIMEOUT_MS};
+use crate::plan::{DEFAULT_SESSION, MemberSelector, PlanStep, TIMEOUT_MS};
 use crate::rng::{Rng, RngPurpose};
-use crate::token::Token;
+use crate::token::ClientToken;
 use gatehouse_judge::record::{Op, Outcome};
 use gatehouse_judge::words;
 use retry::{RetryDecision, retry_decision};
@@ -30,7 +30,7 @@ const RETRY_PAUSE: Duration = Duration::from_millis(50);
 /// A client's login session: the current token, and the login request with which to get a new token.
 #[derive(Default)]
 struct LoginSession {
-    token: Option<Token>,
+    token: Option<ClientToken>,
     login: Option<Op>,
     /// The member to which the login step was explicitly directed, if any. Later logins use it too, because not every
     /// member can sign JWTs.
@@ -82,7 +82,7 @@ pub async fn run(
 }
 
 impl ClientRunner {
-    async fn step(&mut self, step: &Step) {
+    async fn step(&mut self, step: &PlanStep) {
         let environment = Arc::clone(&self.environment);
         let (labels, when) = (environment.labels(), &step.when);
         if let Some(label) = &when.wait_for_start {
@@ -133,7 +133,7 @@ impl ClientRunner {
     }
 
     /// Makes the step's call, and retries it if the client has `retry` set.
-    async fn perform(&mut self, step: &Step, borrowed: Option<Token>) -> CompletedCall {
+    async fn perform(&mut self, step: &PlanStep, borrowed: Option<ClientToken>) -> CompletedCall {
         let name = step.when.session.as_deref().unwrap_or(DEFAULT_SESSION);
         let own_session = borrowed.is_none() && !step.when.anonymous;
         let mut completed = self.attempt(step, borrowed.as_ref()).await;
@@ -180,7 +180,7 @@ impl ClientRunner {
 
     /// Makes one attempt at the step: a single call, or `in_flight` concurrent calls. Of concurrent calls, returns the
     /// first one with an unexpected outcome, or the last one if there is none.
-    async fn attempt(&mut self, step: &Step, borrowed: Option<&Token>) -> CompletedCall {
+    async fn attempt(&mut self, step: &PlanStep, borrowed: Option<&ClientToken>) -> CompletedCall {
         let when = &step.when;
         let members = when.member.as_ref().unwrap_or(&self.members);
         let member = self
@@ -200,7 +200,7 @@ impl ClientRunner {
         let timeout = Duration::from_millis(when.timeout_ms.unwrap_or(TIMEOUT_MS));
         let resumed = self.resume_at.filter(|_| when.resume);
         let resumed = resumed.map(|revision| resume::starting_at(&step.op, revision));
-        let call = Call {
+        let call = CallParams {
             member,
             op: resumed.as_ref().unwrap_or(&step.op),
             token,
@@ -215,9 +215,9 @@ impl ClientRunner {
             return completed;
         }
         let transport = if when.json {
-            Transport::Json
+            CallTransport::Json
         } else {
-            Transport::Grpc
+            CallTransport::Grpc
         };
         if let Some(count) = when.in_flight {
             let mut all = self.caller.call_many(transport, call, count).await;
@@ -249,8 +249,8 @@ fn is_permanent_rejection(outcome: &Outcome) -> bool {
 
 /// Returns a step that sends `login` to get a new token for `step`. It has the same session, member and timeout as
 /// `step`.
-fn relogin_step(step: &Step, login: Op) -> Step {
-    let mut relogin = Step::plain(login);
+fn relogin_step(step: &PlanStep, login: Op) -> PlanStep {
+    let mut relogin = PlanStep::plain(login);
     relogin.when.session.clone_from(&step.when.session);
     relogin.when.member.clone_from(&step.when.member);
     relogin.when.timeout_ms = step.when.timeout_ms;

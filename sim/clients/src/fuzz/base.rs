@@ -1,8 +1,8 @@
 //! The starting point of every generated plan: the empty plan, and the RNG of each of its parts.
 
-use super::profile::Profile;
+use super::profile::FuzzProfile;
 use crate::plan::{
-    Cluster, LivenessCheck, Network, Plan, RunExpectations, SimpleTokenConfig, VERSION,
+    ClusterSpec, LivenessCheck, NetworkSpec, Plan, RunExpectations, SimpleTokenConfig, VERSION,
 };
 use crate::rng::{Rng, RngPurpose};
 
@@ -39,12 +39,17 @@ pub(super) enum PlanPart {
     Costs = 40,
 }
 
-pub(super) fn part_rng(profile: Profile, seed: u64, part: PlanPart) -> Rng {
+pub(super) fn part_rng(profile: FuzzProfile, seed: u64, part: PlanPart) -> Rng {
     Rng::new(seed, RngPurpose::Plan(profile as u64 * 100 + part as u64))
 }
 
 /// Returns a plan for `seed` without steps or faults.
-pub(super) fn empty_plan(profile: Profile, seed: u64, cluster: Cluster, network: Network) -> Plan {
+pub(super) fn empty_plan(
+    profile: FuzzProfile,
+    seed: u64,
+    cluster: ClusterSpec,
+    network: NetworkSpec,
+) -> Plan {
     let profile = profile.name();
     Plan {
         version: VERSION,

@@ -4,7 +4,7 @@
 use super::base::{PlanPart, empty_plan, liveness, part_rng};
 use super::faults::{messages, schedule};
 use super::initial_state::InitialState;
-use super::profile::Profile;
+use super::profile::FuzzProfile;
 use super::topics::auth::{bursts, in_flight, request_options, revocations, single_checks};
 use super::topics::v2::races::V2RaceBuilder;
 use super::topics::v2::workload::workload;
@@ -13,7 +13,7 @@ use super::{clients, config};
 use crate::plan::Plan;
 
 /// Generates a broad plan: many kinds of clients run for about ten seconds, with faults at random times.
-pub(super) fn broad_plan(profile: Profile, seed: u64) -> Plan {
+pub(super) fn broad_plan(profile: FuzzProfile, seed: u64) -> Plan {
     let rng = |part| part_rng(profile, seed, part);
     let mut config_rng = rng(PlanPart::Config);
     let mut cluster = config::cluster(profile, &mut config_rng);
@@ -40,7 +40,7 @@ pub(super) fn broad_plan(profile: Profile, seed: u64) -> Plan {
         &mut clients,
         &mut rng(PlanPart::PermissionEdges),
     );
-    if profile == Profile::Auth {
+    if profile == FuzzProfile::Auth {
         tokens::add_broad(&mut clients, &mut tokens, &mut rng(PlanPart::TokenExpiry));
     }
     membership::add_broad(
@@ -71,7 +71,7 @@ pub(super) fn broad_plan(profile: Profile, seed: u64) -> Plan {
         windows,
         ..empty_plan(profile, seed, cluster, network)
     };
-    if profile == Profile::Jwt {
+    if profile == FuzzProfile::Jwt {
         jwt::add_broad(&mut plan, &mut rng(PlanPart::Jwt));
     }
     plan
@@ -79,7 +79,7 @@ pub(super) fn broad_plan(profile: Profile, seed: u64) -> Plan {
 
 /// Generates a plan whose clients use only the v2 API.
 pub(super) fn v2_plan(seed: u64) -> Plan {
-    let profile = Profile::V2;
+    let profile = FuzzProfile::V2;
     let rng = |part| part_rng(profile, seed, part);
     let cluster = config::cluster(profile, &mut rng(PlanPart::Config));
     let mut values = 0;

@@ -6,7 +6,9 @@ use super::calls::key_value::DataCallGenerator;
 use super::initial_state::{InitialState, ORDINARY_USERS};
 use super::ops::password;
 use super::steps::{ANY_MEMBER, LEADER, after, after_pause, new_client};
-use crate::plan::{Client, Cluster, MemberRole, MemberSelector, RunExpectations, Span, Step};
+use crate::plan::{
+    ClientSpec, ClusterSpec, MemberRole, MemberSelector, PlanStep, RandomRange, RunExpectations,
+};
 use crate::rng::Rng;
 use gatehouse_judge::record::Op;
 use gatehouse_judge::text::Text;
@@ -45,9 +47,9 @@ const BEHAVIOURS: [ClientBehaviour; 8] = [
 
 pub(super) fn clients(
     initial_state: &InitialState,
-    cluster: &Cluster,
+    cluster: &ClusterSpec,
     rng: &mut Rng,
-) -> Vec<Client> {
+) -> Vec<ClientSpec> {
     let admin_calls = AdminCallGenerator::new(rng);
     let mut data_calls = DataCallGenerator::new(rng);
     let calls = (&admin_calls, &mut data_calls);
@@ -96,12 +98,12 @@ pub(super) fn expect(initial_state: &InitialState) -> RunExpectations {
     }
 }
 
-fn pause(rng: &mut Rng) -> Span {
+fn pause(rng: &mut Rng) -> RandomRange {
     let high = rng.one_of(&PAUSES_MS);
-    Span { low: 0, high }
+    RandomRange { low: 0, high }
 }
 
-fn random_members(cluster: &Cluster, rng: &mut Rng) -> MemberSelector {
+fn random_members(cluster: &ClusterSpec, rng: &mut Rng) -> MemberSelector {
     match rng.between(1, 6) {
         1 => LEADER,
         2 => MemberSelector::Named(MemberRole::Follower),
@@ -111,7 +113,7 @@ fn random_members(cluster: &Cluster, rng: &mut Rng) -> MemberSelector {
     }
 }
 
-fn login(user: &str, password: Text, pause: Span) -> Step {
+fn login(user: &str, password: Text, pause: RandomRange) -> PlanStep {
     let login = Op::Login {
         user: user.into(),
         password,
@@ -123,15 +125,19 @@ fn admin_client(
     name: &str,
     user: &str,
     initial_state: &InitialState,
-    cluster: &Cluster,
+    cluster: &ClusterSpec,
     (calls, data): (&AdminCallGenerator, &mut DataCallGenerator),
     rng: &mut Rng,
-) -> Client {
+) -> ClientSpec {
     let mut steps = Vec::new();
     if !initial_state.auth_on && user == "root" {
         steps.push(after(0, 1_000, Op::AuthEnable {}));
     }
-    steps.push(login(user, password(user, 1).into(), Span::default()));
+    steps.push(login(
+        user,
+        password(user, 1).into(),
+        RandomRange::default(),
+    ));
     // `root` never loses its permissions, so this put gives every run an allowed call.
     if user == "root" {
         steps.push(after(0, 0, data.put(rng)));
@@ -143,7 +149,7 @@ fn admin_client(
             let pause = if at == 0 {
                 pause
             } else {
-                Span { low: 0, high: 50 }
+                RandomRange { low: 0, high: 50 }
             };
             steps.push(after_pause(pause, op));
         }
@@ -163,14 +169,14 @@ fn admin_client(
         steps.extend(last);
     }
     let member = random_members(cluster, rng);
-    Client {
+    ClientSpec {
         retry: user == "root" || rng.chance(0.5),
         ..new_client(name, member, steps)
     }
 }
 
-fn alice_client(cluster: &Cluster, calls: &mut DataCallGenerator, rng: &mut Rng) -> Client {
-    let mut first = login("alice", "alice-1".into(), Span { low: 0, high: 200 });
+fn alice_client(cluster: &ClusterSpec, calls: &mut DataCallGenerator, rng: &mut Rng) -> ClientSpec {
+    let mut first = login("alice", "alice-1".into(), RandomRange { low: 0, high: 200 });
     first.when.label = Some("alice-in".to_owned());
     let mut steps = vec![first];
     for _ in 0..rng.between(4, 10) {
@@ -178,7 +184,7 @@ fn alice_client(cluster: &Cluster, calls: &mut DataCallGenerator, rng: &mut Rng)
         steps.push(after_pause(pause(rng), op));
     }
     let member = random_members(cluster, rng);
-    Client {
+    ClientSpec {
         retry: true,
         ..new_client("alice", member, steps)
     }
@@ -187,10 +193,10 @@ fn alice_client(cluster: &Cluster, calls: &mut DataCallGenerator, rng: &mut Rng)
 fn ordinary_client(
     name: &str,
     behaviour: ClientBehaviour,
-    cluster: &Cluster,
+    cluster: &ClusterSpec,
     calls: &mut DataCallGenerator,
     rng: &mut Rng,
-) -> Client {
+) -> ClientSpec {
     let user = match behaviour {
         ClientBehaviour::Unauthorised => "dave",
         _ => rng.one_of(&ORDINARY_USERS),
@@ -212,13 +218,13 @@ fn ordinary_client(
         steps.push(one_call(behaviour, calls, rng));
     }
     let member = random_members(cluster, rng);
-    Client {
+    ClientSpec {
         retry: rng.chance(0.4),
         ..new_client(name, member, steps)
     }
 }
 
-fn one_call(behaviour: ClientBehaviour, calls: &mut DataCallGenerator, rng: &mut Rng) -> Step {
+fn one_call(behaviour: ClientBehaviour, calls: &mut DataCallGenerator, rng: &mut Rng) -> PlanStep {
     let op = match behaviour {
         ClientBehaviour::Unauthorised => calls.put(rng),
         ClientBehaviour::SerializableReads => match calls.generate(rng) {

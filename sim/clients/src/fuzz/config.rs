@@ -1,8 +1,10 @@
 //! Generates the configuration of a plan: the settings of the cluster, auth tokens and network, and the delays to
 //! inject into the server.
 
-use super::profile::Profile;
-use crate::plan::{Client, Cluster, DelayWindow, Network, SimpleTokenConfig, Span};
+use super::profile::FuzzProfile;
+use crate::plan::{
+    ClientSpec, ClusterSpec, DelayWindow, NetworkSpec, RandomRange, SimpleTokenConfig,
+};
 use crate::rng::Rng;
 use gatehouse::window;
 use gatehouse_judge::record::Retention;
@@ -10,21 +12,21 @@ use gatehouse_judge::record::Retention;
 /// Maximum clock drift in either direction, in parts per million.
 const DRIFT_PPM_MAX: u64 = 50_000;
 
-pub(super) fn cluster(profile: Profile, rng: &mut Rng) -> Cluster {
+pub(super) fn cluster(profile: FuzzProfile, rng: &mut Rng) -> ClusterSpec {
     let members = match rng.between(1, 20) {
         1 => 1,
         2..=4 => 5,
         _ => 3,
     };
     let (heartbeat_ms, election_ms) = rng.one_of(&[(30, 300), (50, 500), (100, 1_000)]);
-    let defaults = Cluster::default();
-    let short_log = profile == Profile::Disk || rng.chance(0.4);
+    let defaults = ClusterSpec::default();
+    let short_log = profile == FuzzProfile::Disk || rng.chance(0.4);
     let drift_ppm = if rng.chance(0.3) {
         (0..members).map(|_| drift(rng)).collect()
     } else {
         Vec::new()
     };
-    Cluster {
+    ClusterSpec {
         members,
         heartbeat_ms,
         election_ms,
@@ -49,8 +51,14 @@ const CORRUPTION_CHECK_SHARE: f64 = 0.3;
 
 /// For some seeds, enables corruption checks, in which members compare their states. The checks must find no
 /// difference.
-pub(super) fn add_corruption_checks(profile: Profile, cluster: &mut Cluster, rng: &mut Rng) {
-    if matches!(profile, Profile::Default | Profile::Disk) && rng.chance(CORRUPTION_CHECK_SHARE) {
+pub(super) fn add_corruption_checks(
+    profile: FuzzProfile,
+    cluster: &mut ClusterSpec,
+    rng: &mut Rng,
+) {
+    if matches!(profile, FuzzProfile::Default | FuzzProfile::Disk)
+        && rng.chance(CORRUPTION_CHECK_SHARE)
+    {
         cluster.compare_ms = rng.between(100, 2_000);
         cluster.compare_at_start = rng.chance(0.4);
     }
@@ -61,7 +69,7 @@ const AUTO_COMPACTION_SHARE: f64 = 0.15;
 
 /// For some seeds, enables periodic compaction with a short retention time. Compaction by revision count is never
 /// enabled: its first compaction comes after five minutes, and no generated plan runs that long.
-pub(super) fn add_auto_compaction(cluster: &mut Cluster, rng: &mut Rng) {
+pub(super) fn add_auto_compaction(cluster: &mut ClusterSpec, rng: &mut Rng) {
     if rng.chance(AUTO_COMPACTION_SHARE) {
         cluster.retention = Some(Retention::TimeMs(rng.between(100, 1_500)));
     }
@@ -73,9 +81,13 @@ pub(super) fn drift(rng: &mut Rng) -> i64 {
     drift - i64::try_from(DRIFT_PPM_MAX).expect("the drift fits in i64")
 }
 
-pub(super) fn tokens(profile: Profile, rng: &mut Rng) -> SimpleTokenConfig {
+pub(super) fn tokens(profile: FuzzProfile, rng: &mut Rng) -> SimpleTokenConfig {
     let defaults = SimpleTokenConfig::default();
-    let short_lived = rng.chance(if profile == Profile::Disk { 0.1 } else { 0.3 });
+    let short_lived = rng.chance(if profile == FuzzProfile::Disk {
+        0.1
+    } else {
+        0.3
+    });
     let few = rng.chance(0.15);
     SimpleTokenConfig {
         ttl_ms: if short_lived {
@@ -94,11 +106,11 @@ pub(super) fn tokens(profile: Profile, rng: &mut Rng) -> SimpleTokenConfig {
     }
 }
 
-pub(super) fn network(rng: &mut Rng) -> Network {
+pub(super) fn network(rng: &mut Rng) -> NetworkSpec {
     let high = rng.one_of(&[5, 10, 10, 30, 80]);
     let loss = rng.one_of(&[0.0, 0.0, 0.0, 0.01, 0.05]);
-    Network {
-        latency_ms: Span { low: 1, high },
+    NetworkSpec {
+        latency_ms: RandomRange { low: 1, high },
         loss,
         bandwidth_kbit: None,
     }
@@ -109,7 +121,7 @@ const LONG_PLAN_SHARE: f64 = 0.04;
 
 /// For some seeds, repeats every client's steps several times, so that each round runs on the state left by the
 /// previous one.
-pub(super) fn repeat_steps(clients: &mut [Client], rng: &mut Rng) {
+pub(super) fn repeat_steps(clients: &mut [ClientSpec], rng: &mut Rng) {
     if !rng.chance(LONG_PLAN_SHARE) {
         return;
     }
@@ -128,7 +140,7 @@ pub(super) fn repeat_steps(clients: &mut [Client], rng: &mut Rng) {
 
 /// Selects a random subset of the delay windows (named points in the server where the simulator can inject a delay).
 /// Each selected window delays either one member or all members.
-pub(super) fn windows(cluster: &Cluster, rng: &mut Rng) -> Vec<DelayWindow> {
+pub(super) fn windows(cluster: &ClusterSpec, rng: &mut Rng) -> Vec<DelayWindow> {
     let mut windows = Vec::new();
     for window in window::DelayWindow::ALL {
         if rng.chance(0.75) {
@@ -140,7 +152,7 @@ pub(super) fn windows(cluster: &Cluster, rng: &mut Rng) -> Vec<DelayWindow> {
         windows.push(DelayWindow {
             name: window.name().to_owned(),
             member,
-            ms: Span { low: 0, high },
+            ms: RandomRange { low: 0, high },
             chance: rng.one_of(&[0.05, 0.3, 1.0]),
         });
     }

@@ -6,11 +6,11 @@ use super::choices::WeightedChoices;
 use super::faults::nemesis::Nemesis;
 use super::focused_builder::FocusedPlanBuilder;
 use super::initial_state::InitialState;
-use super::profile::Profile;
+use super::profile::FuzzProfile;
 use super::topics::{
     auth, jwt, keys, leases, locks, maintenance, pollers, stale_reads, tokens, watches,
 };
-use crate::plan::{Plan, Span};
+use crate::plan::{Plan, RandomRange};
 use crate::rng::Rng;
 
 /// The workload of a focused plan.
@@ -43,8 +43,9 @@ const TOPIC_WEIGHTS: [(u64, WorkloadTopic); 9] = [
 const JWT_SHARE: f64 = 0.3;
 
 /// Fills an empty plan with one random workload and one random fault scenario.
-pub(super) fn plan(profile: Profile, mut plan: Plan, rng: &mut Rng) -> Plan {
-    let uses_jwt = profile == Profile::Jwt || profile == Profile::Default && rng.chance(JWT_SHARE);
+pub(super) fn plan(profile: FuzzProfile, mut plan: Plan, rng: &mut Rng) -> Plan {
+    let uses_jwt =
+        profile == FuzzProfile::Jwt || profile == FuzzProfile::Default && rng.chance(JWT_SHARE);
     let topic = WeightedChoices::all_of(&TOPIC_WEIGHTS).choose(rng);
     let nemesis = match topic {
         // Use no faults: if the call that disarms an alarm were lost, the alarm would stay active forever.
@@ -62,7 +63,7 @@ pub(super) fn plan(profile: Profile, mut plan: Plan, rng: &mut Rng) -> Plan {
     let mut initial_state = InitialState::generate(rng);
     initial_state.auth_on = true;
     plan.setup = initial_state.setup();
-    plan.network.latency_ms = Span { low: 1, high: 5 };
+    plan.network.latency_ms = RandomRange { low: 1, high: 5 };
     let mut builder = FocusedPlanBuilder::new(plan);
     nemesis.apply(&mut builder, rng);
     match topic {

@@ -2,7 +2,7 @@
 
 use super::ops::login_as;
 use super::steps::{ANY_MEMBER, after, exactly, insert_before_auth_enable, login_step, new_client};
-use crate::plan::{Client, Fault, FaultKind, FaultTime, MemberSelector, Plan};
+use crate::plan::{ClientSpec, Fault, FaultKind, FaultTime, MemberSelector, Plan};
 use crate::rng::Rng;
 use gatehouse_judge::record::Op;
 
@@ -61,13 +61,13 @@ impl FocusedPlanBuilder {
         user: &str,
         member: MemberSelector,
         ops: Vec<Op>,
-    ) -> &mut Client {
+    ) -> &mut ClientSpec {
         let high = 2 * self.duration_ms / (ops.len() as u64 + 1);
         let mut steps = vec![login_step(user)];
         steps.extend(ops.into_iter().map(|op| after(0, high, op)));
         steps.retain(|step| step.op != login_as(ANONYMOUS));
         let name = format!("{user}-{}", self.plan.clients.len() + 1);
-        self.plan.clients.push(Client {
+        self.plan.clients.push(ClientSpec {
             retry: true,
             ..new_client(&name, member, steps)
         });

@@ -2,7 +2,7 @@
 //! conflict.
 
 use super::ops::{add_user, grant_role, plain_put};
-use crate::plan::Step;
+use crate::plan::PlanStep;
 use crate::rng::Rng;
 use gatehouse_judge::record::{Grant, GrantKind, Op};
 
@@ -86,7 +86,7 @@ impl InitialState {
     }
 
     /// Returns the set-up steps that create this state.
-    pub(super) fn setup(&self) -> Vec<Step> {
+    pub(super) fn setup(&self) -> Vec<PlanStep> {
         let mut ops = vec![add_user("root"), grant_role("root", "root")];
         ops.extend(ROLES.map(|role| Op::RoleAdd { role: role.into() }));
         ops.extend(self.grants.iter().map(|(role, grant)| Op::GrantPermission {
@@ -103,7 +103,7 @@ impl InitialState {
         if self.auth_on {
             ops.push(Op::AuthEnable {});
         }
-        ops.into_iter().map(Step::plain).collect()
+        ops.into_iter().map(PlanStep::plain).collect()
     }
 }
 

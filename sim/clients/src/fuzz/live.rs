@@ -3,8 +3,8 @@
 
 use super::broad::broad_plan;
 use super::ops::plain_get;
-use super::profile::Profile;
-use crate::plan::{Cluster, Plan, RunExpectations, SimpleTokenConfig, Span, Step};
+use super::profile::FuzzProfile;
+use crate::plan::{ClusterSpec, Plan, PlanStep, RandomRange, RunExpectations, SimpleTokenConfig};
 use gatehouse_judge::record::Op;
 
 /// Factor by which the pauses between steps are shortened for a real cluster. A message on a real local network is
@@ -16,7 +16,7 @@ const LIMIT_MS: u64 = 60_000;
 
 /// Generates the plan of `seed` for a real cluster. The result passes [`Plan::check`].
 pub fn live_plan(seed: u64) -> Plan {
-    let mut plan = broad_plan(Profile::Auth, seed);
+    let mut plan = broad_plan(FuzzProfile::Auth, seed);
     plan.name = "live".to_owned();
     plan.why = format!(
         "Generated from seed {seed} for a real cluster, which is checked by its responses alone."
@@ -34,15 +34,15 @@ pub fn live_plan(seed: u64) -> Plan {
 /// results the checker cannot predict from the clients' calls alone. Returns the number of steps that were removed or
 /// replaced.
 pub fn for_real_members(plan: &mut Plan) -> usize {
-    plan.cluster = Cluster {
+    plan.cluster = ClusterSpec {
         members: plan.cluster.members,
-        ..Cluster::default()
+        ..ClusterSpec::default()
     };
     plan.tokens = SimpleTokenConfig::default();
     plan.expect = RunExpectations::default();
     plan.windows.clear();
     let mut omitted = 0;
-    let mut adapt = |step: &mut Step| {
+    let mut adapt = |step: &mut PlanStep| {
         let (is_checkable, is_kept) = adapt_step(step);
         omitted += usize::from(!is_checkable);
         is_kept
@@ -57,7 +57,7 @@ pub fn for_real_members(plan: &mut Plan) -> usize {
 
 /// Adapts `step` to a real cluster, and returns `(is_checkable, is_kept)`. A step whose result cannot be checked is
 /// dropped, unless it has a label. Other steps may wait for that label, so such a step is replaced by a plain read.
-fn adapt_step(step: &mut Step) -> (bool, bool) {
+fn adapt_step(step: &mut PlanStep) -> (bool, bool) {
     step.when.expect = None;
     (step.when.in_flight, step.when.json) = (None, false);
     if make_checkable(&mut step.op) && step.when.issue.is_none() {
@@ -106,9 +106,9 @@ fn make_checkable(op: &mut Op) -> bool {
     }
 }
 
-fn shorten_pause(step: &mut Step) {
+fn shorten_pause(step: &mut PlanStep) {
     if let Some(pause) = &mut step.when.after_ms {
-        *pause = Span {
+        *pause = RandomRange {
             low: pause.low / PAUSE_DIVISOR,
             high: pause.high / PAUSE_DIVISOR,
         };

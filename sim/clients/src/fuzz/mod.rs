@@ -30,18 +30,25 @@ mod transports;
 mod tests;
 
 pub use live::{for_real_members, live_plan};
-pub use profile::Profile;
+pub use profile::FuzzProfile;
 
-use crate::plan::{Cluster, Network, Plan};
+use crate::plan::{ClusterSpec, NetworkSpec, Plan};
 use base::{PlanPart, empty_plan, liveness, part_rng};
 use broad::{broad_plan, v2_plan};
 use topics::pollers;
 
+pub use crate::deprecated::fuzz::*;
+
 /// Generates the plan for `profile` and `seed`. The result passes [`Plan::check`].
-pub fn plan(profile: Profile, seed: u64) -> Plan {
+pub fn plan(profile: FuzzProfile, seed: u64) -> Plan {
     let rng = &mut part_rng(profile, seed, PlanPart::Costs);
     if costs::is_cost_plan(profile, rng) {
-        let base_plan = empty_plan(profile, seed, Cluster::default(), Network::default());
+        let base_plan = empty_plan(
+            profile,
+            seed,
+            ClusterSpec::default(),
+            NetworkSpec::default(),
+        );
         return costs::plan(base_plan, liveness(), rng);
     }
     let mut plan = plan_without_costs(profile, seed);
@@ -49,8 +56,8 @@ pub fn plan(profile: Profile, seed: u64) -> Plan {
     plan
 }
 
-fn plan_without_costs(profile: Profile, seed: u64) -> Plan {
-    if profile == Profile::V2 {
+fn plan_without_costs(profile: FuzzProfile, seed: u64) -> Plan {
+    if profile == FuzzProfile::V2 {
         return v2_plan(seed);
     }
     let mut plan = v3_plan(profile, seed);
@@ -61,7 +68,7 @@ fn plan_without_costs(profile: Profile, seed: u64) -> Plan {
     plan
 }
 
-fn v3_plan(profile: Profile, seed: u64) -> Plan {
+fn v3_plan(profile: FuzzProfile, seed: u64) -> Plan {
     let rng = &mut part_rng(profile, seed, PlanPart::Focus);
     if !rng.chance(FOCUSED_SHARE) {
         let mut plan = broad_plan(profile, seed);
@@ -74,7 +81,12 @@ fn v3_plan(profile: Profile, seed: u64) -> Plan {
     }
     let base_plan = Plan {
         liveness: Some(liveness()),
-        ..empty_plan(profile, seed, Cluster::default(), Network::default())
+        ..empty_plan(
+            profile,
+            seed,
+            ClusterSpec::default(),
+            NetworkSpec::default(),
+        )
     };
     focused::plan(profile, base_plan, rng)
 }

@@ -4,7 +4,7 @@ use gatehouse::planted::Bug;
 
 /// The mix of calls and faults from which plans are generated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Profile {
+pub enum FuzzProfile {
     /// All kinds of v3 calls and all faults.
     Default,
     /// Auth changes that race with other calls, with few faults.
@@ -17,29 +17,29 @@ pub enum Profile {
     V2,
 }
 
-impl Profile {
+impl FuzzProfile {
     /// All profiles.
-    pub const ALL: [Profile; 5] = [
-        Profile::Default,
-        Profile::Auth,
-        Profile::Disk,
-        Profile::Jwt,
-        Profile::V2,
+    pub const ALL: [FuzzProfile; 5] = [
+        FuzzProfile::Default,
+        FuzzProfile::Auth,
+        FuzzProfile::Disk,
+        FuzzProfile::Jwt,
+        FuzzProfile::V2,
     ];
 
     /// Returns the profile's name on the command line.
     pub fn name(self) -> &'static str {
         match self {
-            Profile::Default => "default",
-            Profile::Auth => "auth",
-            Profile::Disk => "disk",
-            Profile::Jwt => "jwt",
-            Profile::V2 => "v2",
+            FuzzProfile::Default => "default",
+            FuzzProfile::Auth => "auth",
+            FuzzProfile::Disk => "disk",
+            FuzzProfile::Jwt => "jwt",
+            FuzzProfile::V2 => "v2",
         }
     }
 
     /// Returns the fuzzing profile whose plans are designed to expose the planted bug `bug`.
-    pub fn showing(bug: Bug) -> Profile {
+    pub fn showing(bug: Bug) -> FuzzProfile {
         match bug {
             // These bugs need a restart, a snapshot, a membership change or data loss on a disk.
             Bug::TokenTableVolatile
@@ -68,20 +68,20 @@ impl Profile {
             | Bug::DefragmentStoresIndexOnly
             | Bug::RevisionFromLiveVersions
             | Bug::SnapshotStagingKept
-            | Bug::TokenKeeperLockCycle => Profile::Disk,
+            | Bug::TokenKeeperLockCycle => FuzzProfile::Disk,
             // These bugs concern the claims of JWTs.
             Bug::AuthRevisionIgnoredB | Bug::ClaimExpiryIgnored | Bug::ClaimIgnoredWhileOff => {
-                Profile::Jwt
+                FuzzProfile::Jwt
             }
-            Bug::V2DecidedByReceiver => Profile::V2,
+            Bug::V2DecidedByReceiver => FuzzProfile::V2,
             // All other bugs need auth changes that race with other calls.
-            _ => Profile::Auth,
+            _ => FuzzProfile::Auth,
         }
     }
 
     /// Returns the profile called `name`, if there is one.
-    pub fn named(name: &str) -> Option<Profile> {
-        Profile::ALL
+    pub fn named(name: &str) -> Option<FuzzProfile> {
+        FuzzProfile::ALL
             .into_iter()
             .find(|profile| profile.name() == name)
     }

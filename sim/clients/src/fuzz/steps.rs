@@ -1,36 +1,36 @@
 //! Constructors for the steps, clients and injected delays that several plan generators use. None of them uses an RNG.
 
 use super::ops::login_as;
-use crate::plan::{Client, DelayWindow, MemberRole, MemberSelector, Span, Step};
+use crate::plan::{ClientSpec, DelayWindow, MemberRole, MemberSelector, PlanStep, RandomRange};
 use gatehouse_judge::record::Op;
 
 pub(super) const ANY_MEMBER: MemberSelector = MemberSelector::Named(MemberRole::Any);
 pub(super) const LEADER: MemberSelector = MemberSelector::Named(MemberRole::Leader);
 
-pub(super) fn exactly(number: u64) -> Span {
-    Span {
+pub(super) fn exactly(number: u64) -> RandomRange {
+    RandomRange {
         low: number,
         high: number,
     }
 }
 
 /// Returns a step that runs after a pause of `low` to `high` milliseconds.
-pub(super) fn after(low: u64, high: u64, op: Op) -> Step {
-    after_pause(Span { low, high }, op)
+pub(super) fn after(low: u64, high: u64, op: Op) -> PlanStep {
+    after_pause(RandomRange { low, high }, op)
 }
 
 /// Returns a step that runs after a random pause within the bounds `pause`, in milliseconds.
-pub(super) fn after_pause(pause: Span, op: Op) -> Step {
-    let mut step = Step::plain(op);
+pub(super) fn after_pause(pause: RandomRange, op: Op) -> PlanStep {
+    let mut step = PlanStep::plain(op);
     step.when.after_ms = Some(pause);
     step
 }
 
 /// Returns a step that runs `times` times, each after a pause of up to `pause_ms`.
-pub(super) fn repeated(op: Op, times: u64, pause_ms: u64) -> Step {
-    let mut step = Step::plain(op);
+pub(super) fn repeated(op: Op, times: u64, pause_ms: u64) -> PlanStep {
+    let mut step = PlanStep::plain(op);
     step.when.repeat = Some(times);
-    step.when.after_ms = Some(Span {
+    step.when.after_ms = Some(RandomRange {
         low: 0,
         high: pause_ms,
     });
@@ -38,20 +38,20 @@ pub(super) fn repeated(op: Op, times: u64, pause_ms: u64) -> Step {
 }
 
 /// Returns a step that logs in with `user`'s initial password, without a pause.
-pub(super) fn login_step(user: &str) -> Step {
-    Step::plain(login_as(user))
+pub(super) fn login_step(user: &str) -> PlanStep {
+    PlanStep::plain(login_as(user))
 }
 
 /// Inserts `op` into the set-up ahead of the step that enables auth. Until that step, the set-up client needs no login.
-pub(super) fn insert_before_auth_enable(setup: &mut Vec<Step>, op: Op) {
-    let is_last = |step: &Step| step.op == Op::AuthEnable {};
+pub(super) fn insert_before_auth_enable(setup: &mut Vec<PlanStep>, op: Op) {
+    let is_last = |step: &PlanStep| step.op == Op::AuthEnable {};
     let at = setup.iter().position(is_last).unwrap_or(setup.len());
-    setup.insert(at, Step::plain(op));
+    setup.insert(at, PlanStep::plain(op));
 }
 
 /// Returns a client with default settings: it runs as a single instance, does not retry and has no TLS certificate.
-pub(super) fn new_client(name: &str, member: MemberSelector, steps: Vec<Step>) -> Client {
-    Client {
+pub(super) fn new_client(name: &str, member: MemberSelector, steps: Vec<PlanStep>) -> ClientSpec {
+    ClientSpec {
         name: name.to_owned(),
         certificate: None,
         member,
@@ -64,7 +64,12 @@ pub(super) fn new_client(name: &str, member: MemberSelector, steps: Vec<Step>) -
 /// Injects a delay of `ms` each time that the server reaches the delay window `name` (a named point in its code). The
 /// delay applies to `member`, or to all members if `member` is `None`. It replaces any delay already set for that
 /// window.
-pub(super) fn set_delay(windows: &mut Vec<DelayWindow>, name: &str, member: Option<u64>, ms: Span) {
+pub(super) fn set_delay(
+    windows: &mut Vec<DelayWindow>,
+    name: &str,
+    member: Option<u64>,
+    ms: RandomRange,
+) {
     windows.retain(|window| window.name != name);
     windows.push(DelayWindow {
         name: name.to_owned(),
@@ -79,7 +84,7 @@ pub(super) fn set_delay_if_absent(
     windows: &mut Vec<DelayWindow>,
     name: &str,
     member: Option<u64>,
-    ms: Span,
+    ms: RandomRange,
 ) {
     if !windows.iter().any(|window| window.name == name) {
         set_delay(windows, name, member, ms);

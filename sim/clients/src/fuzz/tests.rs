@@ -1,7 +1,7 @@
 //! Tests that generated plans are valid and cover the intended calls and faults.
 
 use super::*;
-use crate::plan::{Client, FaultKind};
+use crate::plan::{ClientSpec, FaultKind};
 use gatehouse_judge::record::Op;
 use std::collections::BTreeSet;
 
@@ -9,7 +9,7 @@ const SEEDS: std::ops::RangeInclusive<u64> = 1..=2_000;
 
 #[test]
 fn generated_plans_are_valid_and_round_trip_through_toml() {
-    for profile in Profile::ALL {
+    for profile in FuzzProfile::ALL {
         for seed in SEEDS {
             let plan = plan(profile, seed);
             assert_eq!(plan.check(), Ok(()), "{} {seed}", profile.name());
@@ -20,12 +20,12 @@ fn generated_plans_are_valid_and_round_trip_through_toml() {
 }
 
 #[test]
-fn only_plans_that_lose_their_only_signer_expect_no_allowed_call() {
-    let is_exempt = |seed: &u64| broad_plan(Profile::Jwt, *seed).expect.allowed == 0;
+fn plans_require_an_allowed_call_unless_their_only_jwt_signer_is_lost() {
+    let is_exempt = |seed: &u64| broad_plan(FuzzProfile::Jwt, *seed).expect.allowed == 0;
     let exempt: Vec<u64> = SEEDS.filter(is_exempt).collect();
     assert!((1..100).contains(&exempt.len()), "{exempt:?}");
     for seed in exempt {
-        let cluster = broad_plan(Profile::Jwt, seed).cluster;
+        let cluster = broad_plan(FuzzProfile::Jwt, seed).cluster;
         let verifiers = cluster.signed_tokens.unwrap().verify_only.len() as u64;
         assert_eq!(verifiers + 1, cluster.members, "seed {seed}");
     }
@@ -33,7 +33,7 @@ fn only_plans_that_lose_their_only_signer_expect_no_allowed_call() {
 
 #[test]
 fn plans_are_deterministic_and_differ_between_seeds() {
-    for profile in Profile::ALL {
+    for profile in FuzzProfile::ALL {
         let texts: BTreeSet<String> = SEEDS
             .map(|seed| {
                 let mut generated = plan(profile, seed);
@@ -47,13 +47,13 @@ fn plans_are_deterministic_and_differ_between_seeds() {
 }
 
 #[test]
-fn about_a_third_of_broad_plans_have_leases_and_a_third_have_watches() {
+fn leases_and_watches_each_appear_in_about_a_third_of_broad_plans() {
     let count = |matches_op: fn(&Op) -> bool| {
         let has_op = |seed: &u64| {
-            let clients = broad_plan(Profile::Default, *seed).clients;
+            let clients = broad_plan(FuzzProfile::Default, *seed).clients;
             // Skip the clients that use leases for another purpose: those that take locks, and the one that tests
             // request options.
-            let is_other = |client: &&Client| {
+            let is_other = |client: &&ClientSpec| {
                 !client.name.starts_with("locker")
                     && client.name != topics::auth::request_options::USER
             };
@@ -72,9 +72,9 @@ fn about_a_third_of_broad_plans_have_leases_and_a_third_have_watches() {
 }
 
 #[test]
-fn setup_has_no_steps_after_auth_enable() {
+fn auth_enable_is_the_last_setup_step_of_generated_plans() {
     for seed in SEEDS {
-        let mut setup = plan(Profile::Disk, seed).setup.into_iter();
+        let mut setup = plan(FuzzProfile::Disk, seed).setup.into_iter();
         let before = setup.position(|step| step.op == Op::AuthEnable {});
         assert_eq!(
             setup.next().map(|step| step.op),
@@ -105,9 +105,9 @@ fn every_fault_kind_is_generated_by_some_seed() {
         "messages",
         "join",
     ];
-    let disk = kinds_of(Profile::Disk);
+    let disk = kinds_of(FuzzProfile::Disk);
     assert_eq!(disk, disk_profile_kinds.map(str::to_owned).into());
-    let all = kinds_of(Profile::Default);
+    let all = kinds_of(FuzzProfile::Default);
     // `restart`, `resume` and `heal` are not generated, because they only end other faults.
     assert_eq!(all.len(), 19, "{all:?}");
 }
@@ -118,13 +118,13 @@ fn kind(kind: &FaultKind) -> String {
 }
 
 #[test]
-fn cost_plans_without_faults_are_healthy() {
+fn fault_free_slow_cluster_plans_count_as_healthy() {
     let is_about_costs = |seed: &u64| {
-        let rng = &mut part_rng(Profile::Default, *seed, PlanPart::Costs);
-        costs::is_cost_plan(Profile::Default, rng)
+        let rng = &mut part_rng(FuzzProfile::Default, *seed, PlanPart::Costs);
+        costs::is_cost_plan(FuzzProfile::Default, rng)
     };
     let seeds = SEEDS.filter(is_about_costs);
-    let plans = seeds.map(|seed| plan(Profile::Default, seed));
+    let plans = seeds.map(|seed| plan(FuzzProfile::Default, seed));
     let plans: Vec<Plan> = plans.filter(|plan| plan.faults.is_empty()).collect();
     assert!(plans.len() > 30, "{}", plans.len());
     for mut plan in plans {

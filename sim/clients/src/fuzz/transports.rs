@@ -1,13 +1,13 @@
 //! Varies how the steps of a generated plan are sent: through the JSON gateway, or as several concurrent calls.
 
-use crate::plan::Client;
+use crate::plan::ClientSpec;
 use crate::rng::Rng;
 
 /// Fraction of the plans that send some calls through the JSON gateway. The same fraction of plans, chosen
 /// independently, sends some calls concurrently.
 const SEED_SHARE: f64 = 0.15;
 
-pub(super) fn vary(clients: &mut [Client], rng: &mut Rng) {
+pub(super) fn vary(clients: &mut [ClientSpec], rng: &mut Rng) {
     let (uses_json, pipelines) = (rng.chance(SEED_SHARE), rng.chance(SEED_SHARE));
     for client in clients {
         for step in &mut client.steps {

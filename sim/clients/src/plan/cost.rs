@@ -2,14 +2,14 @@
 //! healthy cluster. A healthy cluster may be slow, but has no faults and is configured as "Slow networks and disks" in
 //! `docs/server.md` recommends.
 
-use super::{Plan, Step};
+use super::{Plan, PlanStep};
 use gatehouse_judge::record::Op;
 
 /// Upper estimate of the bytes that a log entry and its raft messages need in addition to keys and values.
 const ENTRY_OVERHEAD_BYTES: u64 = 200;
 
 /// Number of database rows that a simulated member processes in one step of a compaction when it has no other load.
-const SWEEP_STEP_ROWS: u64 = 8;
+const COMPACTION_STEP_ROWS: u64 = 8;
 
 /// Queueing delay per round trip on a network with limited bandwidth, in milliseconds. Packets wait this long behind
 /// those of other connections.
@@ -123,7 +123,7 @@ impl Plan {
     /// milliseconds. It is five round trips plus two iterations of a member's event loop.
     pub fn suitable_election_ms(&self) -> u64 {
         // One iteration applies the work in flight, and runs a compaction step of twice that size.
-        let rows = 3 * self.peak_work().rows + SWEEP_STEP_ROWS;
+        let rows = 3 * self.peak_work().rows + COMPACTION_STEP_ROWS;
         let iteration_ms = self.apply_ms(WorkEstimate { bytes: 0, rows }) + 2 * self.sync_ms();
         5 * self.round_trip_ms() + 2 * iteration_ms
     }
@@ -146,7 +146,7 @@ impl Plan {
             .bandwidth_kbit
             .is_none_or(|kbit| kbit * cluster.heartbeat_ms >= BITS_PER_HEARTBEAT_MIN);
         let clients = self.clients.iter().flat_map(|client| &client.steps);
-        let is_checkable = |step: &Step| {
+        let is_checkable = |step: &PlanStep| {
             has_known_cost(&step.op) && step.when.timeout_ms >= Some(self.request_timeout_ms())
         };
         is_undisturbed

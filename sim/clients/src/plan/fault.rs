@@ -1,7 +1,7 @@
 //! The faults of a plan: their kind, target, start and duration.
 
 use super::split::split;
-use super::{MemberSelector, Span};
+use super::{MemberSelector, RandomRange};
 use serde::{Deserialize, Deserializer, Serialize};
 
 /// A fault that a plan injects.
@@ -21,7 +21,7 @@ pub struct Fault {
 pub struct FaultTime {
     /// Start of the fault, in milliseconds of virtual time. It counts from the start of the clients or, if `wait_for`
     /// or `wait_for_start` is set, from that step.
-    pub at_ms: Span,
+    pub at_ms: RandomRange,
     /// Label of a step. If set, `at_ms` counts from the time at which that step returns.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub wait_for: Option<String>,
@@ -31,7 +31,7 @@ pub struct FaultTime {
     /// Duration of the fault, in milliseconds. If unset, the fault lasts until another fault undoes it, or until all
     /// faults are healed at the end of the run.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub for_ms: Option<Span>,
+    pub for_ms: Option<RandomRange>,
 }
 
 /// Field names of [`FaultTime`]. A test checks that the list is complete.
@@ -76,8 +76,8 @@ pub enum FaultKind {
         /// The members of the second group.
         b: Vec<u64>,
         /// The directions in which messages are blocked.
-        #[serde(default, skip_serializing_if = "Direction::is_both")]
-        direction: Direction,
+        #[serde(default, skip_serializing_if = "LinkDirection::is_both")]
+        direction: LinkDirection,
     },
     /// Cuts a member off from its peers, so that it lags. Clients can still reach it.
     CutOff {
@@ -85,8 +85,8 @@ pub enum FaultKind {
         member: MemberSelector,
         /// The directions in which messages are blocked. With `OneWay`, the member receives nothing, but its own
         /// messages arrive.
-        #[serde(default, skip_serializing_if = "Direction::is_both")]
-        direction: Direction,
+        #[serde(default, skip_serializing_if = "LinkDirection::is_both")]
+        direction: LinkDirection,
     },
     /// Cuts a member, usually the leader, off from its peers. The member is reconnected `for_ms` after the peers have
     /// elected a leader. Clients can still reach the member, so their proposals form an uncommitted log tail that must
@@ -103,7 +103,7 @@ pub enum FaultKind {
     /// Changes the latency of all messages.
     Latency {
         /// The new one-way latency, in milliseconds.
-        ms: Span,
+        ms: RandomRange,
     },
     /// Slows down the network links between two groups of members. The links hold messages back and deliver them in
     /// bursts.
@@ -113,10 +113,10 @@ pub enum FaultKind {
         /// The members of the second group.
         b: Vec<u64>,
         /// Time for which messages are held back, in milliseconds.
-        ms: Span,
+        ms: RandomRange,
         /// The directions in which messages are held back.
-        #[serde(default, skip_serializing_if = "Direction::is_both")]
-        direction: Direction,
+        #[serde(default, skip_serializing_if = "LinkDirection::is_both")]
+        direction: LinkDirection,
     },
     /// Drops a fraction of all network messages.
     Loss {
@@ -150,7 +150,7 @@ pub enum FaultKind {
         /// The member that loses power.
         member: MemberSelector,
         /// Number of reads, writes and syncs before the power is cut.
-        operations: Span,
+        operations: RandomRange,
     },
     /// Corrupts bytes on a member's disk (bit rot). Unless `running` is set, the member's power is cut first, and it
     /// restarts from the damaged disk after `for_ms`.
@@ -188,7 +188,7 @@ pub enum FaultKind {
         /// The member whose disk is full.
         member: MemberSelector,
         /// Remaining free space in bytes. Space is allocated in blocks of 4096 bytes.
-        room: Span,
+        room: RandomRange,
     },
     /// Stalls a member's disk, so that nothing becomes durable.
     DiskStall {
@@ -200,7 +200,7 @@ pub enum FaultKind {
         /// The member whose disk is slow.
         member: MemberSelector,
         /// Duration of one sync, in milliseconds.
-        ms: Span,
+        ms: RandomRange,
     },
     /// Undoes all other faults, except disk corruption.
     Heal {},
@@ -220,7 +220,7 @@ pub struct MessageFaultRates {
     #[serde(default)]
     pub late: f64,
     /// Length of the delay, in milliseconds.
-    pub ms: Span,
+    pub ms: RandomRange,
 }
 
 /// A disk operation that can be made to fail.
@@ -248,7 +248,7 @@ fn is_one(count: &u64) -> bool {
 /// The directions of a network link that a fault affects.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Direction {
+pub enum LinkDirection {
     /// Both directions.
     #[default]
     Both,
@@ -256,13 +256,13 @@ pub enum Direction {
     OneWay,
 }
 
-impl Direction {
+impl LinkDirection {
     #[expect(
         clippy::trivially_copy_pass_by_ref,
         reason = "serde passes a reference"
     )]
     fn is_both(&self) -> bool {
-        *self == Direction::Both
+        *self == LinkDirection::Both
     }
 }
 
@@ -292,12 +292,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn time_fields_lists_every_field_of_fault_time() {
+    fn list_of_fault_time_field_names_is_complete() {
         let time = FaultTime {
-            at_ms: Span { low: 1, high: 2 },
+            at_ms: RandomRange { low: 1, high: 2 },
             wait_for: Some("a".into()),
             wait_for_start: Some("b".into()),
-            for_ms: Some(Span { low: 3, high: 3 }),
+            for_ms: Some(RandomRange { low: 3, high: 3 }),
         };
         let table = toml::Table::try_from(time).unwrap();
         let mut names = TIME_FIELDS.to_vec();

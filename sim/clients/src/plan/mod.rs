@@ -18,10 +18,10 @@ mod write;
 
 pub use check::{MEMBERS_MAX, PlanError};
 pub use cost::WorkEstimate;
-pub use fault::{Direction, DiskOperation, Fault, FaultKind, FaultTime, MessageFaultRates};
+pub use fault::{DiskOperation, Fault, FaultKind, FaultTime, LinkDirection, MessageFaultRates};
 pub use jwt::{ExternalJwt, JwtConfig};
-pub use read::{ReadError, read};
-pub use step::{DEFAULT_SESSION, ExpectedOutcome, Step, StepOptions, TIMEOUT_MS};
+pub use read::{PlanReadError, read};
+pub use step::{DEFAULT_SESSION, ExpectedOutcome, PlanStep, StepOptions, TIMEOUT_MS};
 pub use suggestions::{bug_names, no_such_bug};
 pub use write::text;
 
@@ -56,23 +56,23 @@ pub struct Plan {
     pub bug: Option<String>,
     /// The planted bugs that this plan was written to expose.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub shows: Vec<ShownBug>,
+    pub shows: Vec<ExpectedBug>,
     /// Virtual time after which the run counts as stuck, in milliseconds.
     #[serde(default = "default_limit_ms", skip_serializing_if = "is_default_limit")]
     pub limit_ms: u64,
     /// Set-up steps, which finish before the clients start. A built-in client runs them in order, and retries each
     /// until it succeeds.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub setup: Vec<Step>,
+    pub setup: Vec<PlanStep>,
     /// The number of members and their configuration.
     #[serde(default)]
-    pub cluster: Cluster,
+    pub cluster: ClusterSpec,
     /// TTL and limits of simple tokens.
     #[serde(default)]
     pub tokens: SimpleTokenConfig,
     /// Latency, loss and bandwidth of the network.
     #[serde(default)]
-    pub network: Network,
+    pub network: NetworkSpec,
     /// Settings of the liveness check, which logs in at the end of the run and verifies that the cluster has recovered.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub liveness: Option<LivenessCheck>,
@@ -81,7 +81,7 @@ pub struct Plan {
     pub expect: RunExpectations,
     /// The clients, which all run concurrently.
     #[serde(default, rename = "client", skip_serializing_if = "Vec::is_empty")]
-    pub clients: Vec<Client>,
+    pub clients: Vec<ClientSpec>,
     /// The faults injected while the clients run.
     #[serde(default, rename = "fault", skip_serializing_if = "Vec::is_empty")]
     pub faults: Vec<Fault>,
@@ -105,7 +105,7 @@ fn is_default_limit(limit_ms: &u64) -> bool {
 /// The size and configuration of a plan's cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
-pub struct Cluster {
+pub struct ClusterSpec {
     /// Number of initial members, from 1 to 7. Members are numbered from 1.
     pub members: u64,
     /// Number of spare machines, which are not members at the start. Their numbers follow those of the members. A spare
@@ -118,11 +118,11 @@ pub struct Cluster {
     pub election_ms: u64,
     /// Duration of each disk sync on all members, in milliseconds. The default is 0.5 to 4.5.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub sync_ms: Option<Span>,
+    pub sync_ms: Option<RandomRange>,
     /// CPU time that a member needs for each database row that it writes, compacts or defragments, in microseconds.
     /// Each member gets one random value from this range.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub row_us: Option<Span>,
+    pub row_us: Option<RandomRange>,
     /// Clock drift of each member in parts per million, in member order. A positive value makes the clock fast. Members
     /// that are not listed have no drift.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -173,9 +173,9 @@ fn is_default_snapshot_part(bytes: &usize) -> bool {
     *bytes == SNAPSHOT_PART_BYTES
 }
 
-impl Default for Cluster {
-    fn default() -> Cluster {
-        Cluster {
+impl Default for ClusterSpec {
+    fn default() -> ClusterSpec {
+        ClusterSpec {
             members: 3,
             spares: 0,
             heartbeat_ms: 100,
@@ -198,8 +198,8 @@ impl Default for Cluster {
 /// A planted bug that a plan is expected to expose. In a plan file, it is written as the bug's name, or as `{ bug =
 /// "…", by = ["client"] }`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(from = "ShownBugRepr", into = "ShownBugRepr")]
-pub struct ShownBug {
+#[serde(from = "ExpectedBugRepr", into = "ExpectedBugRepr")]
+pub struct ExpectedBug {
     /// Name (slug) of the planted bug.
     pub bug: String,
     /// Names of the clients that are expected to expose the bug. In a run with the plan's first seed, the first call
@@ -212,37 +212,37 @@ pub struct ShownBug {
     untagged,
     expecting = "expected a planted bug's slug or { bug = \"slug\", by = [\"client\"] }"
 )]
-enum ShownBugRepr {
+enum ExpectedBugRepr {
     Slug(String),
-    By(ShownBugTable),
+    By(ExpectedBugTable),
 }
 
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct ShownBugTable {
+struct ExpectedBugTable {
     bug: String,
     by: Vec<String>,
 }
 
-impl From<ShownBugRepr> for ShownBug {
-    fn from(form: ShownBugRepr) -> ShownBug {
+impl From<ExpectedBugRepr> for ExpectedBug {
+    fn from(form: ExpectedBugRepr) -> ExpectedBug {
         match form {
-            ShownBugRepr::Slug(bug) => ShownBug {
+            ExpectedBugRepr::Slug(bug) => ExpectedBug {
                 bug,
                 by: Vec::new(),
             },
-            ShownBugRepr::By(ShownBugTable { bug, by }) => ShownBug { bug, by },
+            ExpectedBugRepr::By(ExpectedBugTable { bug, by }) => ExpectedBug { bug, by },
         }
     }
 }
 
-impl From<ShownBug> for ShownBugRepr {
-    fn from(shown: ShownBug) -> ShownBugRepr {
-        let ShownBug { bug, by } = shown;
+impl From<ExpectedBug> for ExpectedBugRepr {
+    fn from(shown: ExpectedBug) -> ExpectedBugRepr {
+        let ExpectedBug { bug, by } = shown;
         if by.is_empty() {
-            ShownBugRepr::Slug(bug)
+            ExpectedBugRepr::Slug(bug)
         } else {
-            ShownBugRepr::By(ShownBugTable { bug, by })
+            ExpectedBugRepr::By(ExpectedBugTable { bug, by })
         }
     }
 }
@@ -278,9 +278,9 @@ impl Default for SimpleTokenConfig {
 /// The simulated network, both between members and between members and clients.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
-pub struct Network {
+pub struct NetworkSpec {
     /// One-way latency of a message, in milliseconds.
-    pub latency_ms: Span,
+    pub latency_ms: RandomRange,
     /// Fraction of messages that are lost, from 0 to 0.5. Within a connection, a lost message is delayed instead, as
     /// with a TCP retransmission.
     pub loss: f64,
@@ -289,10 +289,10 @@ pub struct Network {
     pub bandwidth_kbit: Option<u64>,
 }
 
-impl Default for Network {
-    fn default() -> Network {
-        Network {
-            latency_ms: Span { low: 1, high: 10 },
+impl Default for NetworkSpec {
+    fn default() -> NetworkSpec {
+        NetworkSpec {
+            latency_ms: RandomRange { low: 1, high: 10 },
             loss: 0.0,
             bandwidth_kbit: None,
         }
@@ -321,7 +321,7 @@ fn default_liveness_key() -> String {
 /// concurrent calls.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Client {
+pub struct ClientSpec {
     /// The client's name in histories and reports.
     pub name: String,
     /// The CN of the client's certificate, if the cluster uses TLS. By default, the certificate names no user.
@@ -344,10 +344,10 @@ pub struct Client {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub copies: Option<u64>,
     /// The client's steps, in order.
-    pub steps: Vec<Step>,
+    pub steps: Vec<PlanStep>,
 }
 
-impl Cluster {
+impl ClusterSpec {
     /// Returns the number of initial members plus the number of spare machines, which can join later.
     pub fn machines(&self) -> u64 {
         self.members.saturating_add(self.spares)
@@ -360,7 +360,7 @@ impl Plan {
     pub fn calls(&self) -> u64 {
         self.clients
             .iter()
-            .map(Client::calls)
+            .map(ClientSpec::calls)
             .fold(0, u64::saturating_add)
     }
 
@@ -386,10 +386,10 @@ impl Plan {
     }
 }
 
-impl Client {
+impl ClientSpec {
     /// Returns the number of calls that all copies of the client make, counting repetitions.
     fn calls(&self) -> u64 {
-        let once = self.steps.iter().map(Step::calls);
+        let once = self.steps.iter().map(PlanStep::calls);
         let once = once.fold(0, u64::saturating_add);
         once.saturating_mul(self.copies.unwrap_or(1))
     }
@@ -465,7 +465,7 @@ pub struct DelayWindow {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub member: Option<u64>,
     /// Length of the delay, in milliseconds.
-    pub ms: Span,
+    pub ms: RandomRange,
     /// Probability that the delay is injected each time that the server reaches the named point, from 0 to 1.
     #[serde(default = "always", skip_serializing_if = "is_always")]
     pub chance: f64,
@@ -524,8 +524,8 @@ fn is_zero(count: &u64) -> bool {
 
 /// An inclusive range from which a random number is picked. Written as `[low, high]` or as a single number.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(from = "SpanRepr", into = "SpanRepr")]
-pub struct Span {
+#[serde(from = "RandomRangeRepr", into = "RandomRangeRepr")]
+pub struct RandomRange {
     /// Lowest possible value.
     pub low: u64,
     /// Highest possible value.
@@ -534,29 +534,29 @@ pub struct Span {
 
 #[derive(Serialize, Deserialize)]
 #[serde(untagged, expecting = "expected a number or [lowest, highest]")]
-enum SpanRepr {
+enum RandomRangeRepr {
     Exact(u64),
     Between([u64; 2]),
 }
 
-impl From<SpanRepr> for Span {
-    fn from(form: SpanRepr) -> Span {
+impl From<RandomRangeRepr> for RandomRange {
+    fn from(form: RandomRangeRepr) -> RandomRange {
         match form {
-            SpanRepr::Exact(exact) => Span {
+            RandomRangeRepr::Exact(exact) => RandomRange {
                 low: exact,
                 high: exact,
             },
-            SpanRepr::Between([low, high]) => Span { low, high },
+            RandomRangeRepr::Between([low, high]) => RandomRange { low, high },
         }
     }
 }
 
-impl From<Span> for SpanRepr {
-    fn from(span: Span) -> SpanRepr {
+impl From<RandomRange> for RandomRangeRepr {
+    fn from(span: RandomRange) -> RandomRangeRepr {
         if span.low == span.high {
-            SpanRepr::Exact(span.low)
+            RandomRangeRepr::Exact(span.low)
         } else {
-            SpanRepr::Between([span.low, span.high])
+            RandomRangeRepr::Between([span.low, span.high])
         }
     }
 }

@@ -10,7 +10,7 @@ pub(super) const FILE_BYTES_MAX: u64 = 4 << 20;
 
 /// An error from reading a plan file.
 #[derive(Debug, thiserror::Error)]
-pub enum ReadError {
+pub enum PlanReadError {
     /// The file cannot be read.
     #[error("{path}: {cause}")]
     Io {
@@ -49,23 +49,23 @@ pub enum ReadError {
 ///
 /// # Errors
 /// Returns an error if the file cannot be read, is too large, does not parse, or holds an invalid plan.
-pub fn read(path: &Path) -> Result<Plan, ReadError> {
+pub fn read(path: &Path) -> Result<Plan, PlanReadError> {
     parse(path, &read_text(path)?)
 }
 
 /// Reads the file at `path` as text.
 ///
 /// # Errors
-/// Returns [`ReadError::Io`] if reading fails, or [`ReadError::TooLarge`] if the file exceeds the size limit.
-pub(super) fn read_text(path: &Path) -> Result<String, ReadError> {
-    let io = |cause| ReadError::Io {
+/// Returns [`PlanReadError::Io`] if reading fails, or [`PlanReadError::TooLarge`] if the file exceeds the size limit.
+pub(super) fn read_text(path: &Path) -> Result<String, PlanReadError> {
+    let io = |cause| PlanReadError::Io {
         path: path.to_owned(),
         cause,
     };
     let file = input_file::open(path).map_err(io)?;
     let bytes = file.metadata().map_err(io)?.len();
     if bytes > FILE_BYTES_MAX {
-        return Err(ReadError::TooLarge {
+        return Err(PlanReadError::TooLarge {
             path: path.to_owned(),
             bytes,
         });
@@ -75,7 +75,7 @@ pub(super) fn read_text(path: &Path) -> Result<String, ReadError> {
     let read = file.take(FILE_BYTES_MAX + 1).read_to_string(&mut text);
     let bytes = read.map_err(io)? as u64;
     if bytes > FILE_BYTES_MAX {
-        return Err(ReadError::TooLarge {
+        return Err(PlanReadError::TooLarge {
             path: path.to_owned(),
             bytes,
         });
@@ -86,13 +86,13 @@ pub(super) fn read_text(path: &Path) -> Result<String, ReadError> {
 /// Parses and validates `text` as a plan. `path` is used only in errors.
 ///
 /// # Errors
-/// Returns [`ReadError::Toml`] if `text` does not parse, or [`ReadError::Plan`] if the plan is invalid.
-pub(super) fn parse(path: &Path, text: &str) -> Result<Plan, ReadError> {
-    let plan: Plan = toml::from_str(text).map_err(|cause| ReadError::Toml {
+/// Returns [`PlanReadError::Toml`] if `text` does not parse, or [`PlanReadError::Plan`] if the plan is invalid.
+pub(super) fn parse(path: &Path, text: &str) -> Result<Plan, PlanReadError> {
+    let plan: Plan = toml::from_str(text).map_err(|cause| PlanReadError::Toml {
         path: path.to_owned(),
         cause: Box::new(cause),
     })?;
-    plan.check().map_err(|cause| ReadError::Plan {
+    plan.check().map_err(|cause| PlanReadError::Plan {
         path: path.to_owned(),
         cause,
     })?;

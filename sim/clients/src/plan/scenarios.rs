@@ -2,7 +2,7 @@
 //! that directory has none, the scenarios built into the program are used.
 
 use super::suggestions::nearest;
-use super::{Plan, ReadError, read};
+use super::{Plan, PlanReadError, read};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -25,7 +25,7 @@ pub struct Scenario {
 pub enum ScenarioError {
     /// A scenario file could not be loaded.
     #[error(transparent)]
-    Read(#[from] ReadError),
+    Read(#[from] PlanReadError),
     /// The directory cannot be listed.
     #[error("{}: {cause}", path.display())]
     Directory {
@@ -57,7 +57,7 @@ pub enum ScenarioError {
     #[error("{cause}; did you mean {}?", near.display())]
     Missing {
         /// The error from opening the file.
-        cause: ReadError,
+        cause: PlanReadError,
         /// The file of the scenario with the most similar name.
         near: PathBuf,
     },
@@ -181,8 +181,7 @@ fn from_file(file: &Path) -> Result<Scenario, ScenarioError> {
         }
         Err(cause) => cause,
     };
-    let is_missing =
-        matches!(&cause, ReadError::Io { cause, .. } if cause.kind() == io::ErrorKind::NotFound);
+    let is_missing = matches!(&cause, PlanReadError::Io { cause, .. } if cause.kind() == io::ErrorKind::NotFound);
     // A directory may happen to have the same name as a scenario.
     if !is_missing && !file.is_dir() {
         return Err(cause.into());

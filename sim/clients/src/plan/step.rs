@@ -1,7 +1,7 @@
 //! A step of a client: an operation, with its timing, target member and token.
 
 use super::split::split;
-use super::{ExternalJwt, MemberSelector, Span};
+use super::{ExternalJwt, MemberSelector, RandomRange};
 use gatehouse::platform::UNSENT;
 use gatehouse_judge::Refusal;
 use gatehouse_judge::record::{Op, Outcome};
@@ -15,7 +15,7 @@ pub const DEFAULT_SESSION: &str = "default";
 
 /// One step of a client or of the set-up.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct Step {
+pub struct PlanStep {
     /// The operation to send.
     #[serde(flatten)]
     pub op: Op,
@@ -30,7 +30,7 @@ pub struct Step {
 pub struct StepOptions {
     /// Pause before the call, in milliseconds. If the step waits for another step, the pause starts after that wait.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub after_ms: Option<Span>,
+    pub after_ms: Option<RandomRange>,
     /// A name by which other steps and faults can wait for this step.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub label: Option<String>,
@@ -147,17 +147,17 @@ impl ExpectedOutcome {
     }
 }
 
-impl<'de> Deserialize<'de> for Step {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Step, D::Error> {
+impl<'de> Deserialize<'de> for PlanStep {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<PlanStep, D::Error> {
         let (when, op) = split(deserializer, &OPTION_FIELDS)?;
-        Ok(Step { op, when })
+        Ok(PlanStep { op, when })
     }
 }
 
-impl Step {
+impl PlanStep {
     /// Creates a step for `op` with default options.
-    pub fn plain(op: Op) -> Step {
-        Step {
+    pub fn plain(op: Op) -> PlanStep {
+        PlanStep {
             op,
             when: StepOptions::default(),
         }
@@ -226,7 +226,7 @@ mod tests {
 
     fn all_options_set() -> StepOptions {
         StepOptions {
-            after_ms: Some(Span { low: 1, high: 2 }),
+            after_ms: Some(RandomRange { low: 1, high: 2 }),
             label: Some("a".into()),
             wait_for: Some("b".into()),
             wait_for_start: Some("c".into()),
@@ -250,7 +250,7 @@ mod tests {
     }
 
     #[test]
-    fn option_fields_lists_every_field_of_step_options() {
+    fn list_of_step_option_field_names_is_complete() {
         let table = toml::Table::try_from(all_options_set()).unwrap();
         let mut names: Vec<&str> = OPTION_FIELDS.to_vec();
         names.sort_unstable();
@@ -273,7 +273,7 @@ mod tests {
 
     #[test]
     fn steps_round_trip_through_toml() {
-        let step = Step {
+        let step = PlanStep {
             op: Op::Login {
                 user: "alice".into(),
                 password: "old".into(),
@@ -281,14 +281,15 @@ mod tests {
             when: all_options_set(),
         };
         let text = toml::to_string(&step).unwrap();
-        assert_eq!(toml::from_str::<Step>(&text).unwrap(), step);
+        assert_eq!(toml::from_str::<PlanStep>(&text).unwrap(), step);
     }
 
     #[test]
     fn misspelt_field_is_rejected_and_named_in_the_error() {
-        let error =
-            toml::from_str::<Step>("do = \"put\"\nkey = \"a\"\nvalue = \"b\"\nwait_fro = \"x\"")
-                .unwrap_err();
+        let error = toml::from_str::<PlanStep>(
+            "do = \"put\"\nkey = \"a\"\nvalue = \"b\"\nwait_fro = \"x\"",
+        )
+        .unwrap_err();
         assert!(error.message().contains("wait_fro"), "{error}");
         // Operations that have no fields of their own also reject unknown fields.
         for name in [
@@ -305,7 +306,7 @@ mod tests {
             "snapshot",
         ] {
             let text = format!("do = \"{name}\"\nexpcet = \"denied\"");
-            let error = toml::from_str::<Step>(&text).unwrap_err();
+            let error = toml::from_str::<PlanStep>(&text).unwrap_err();
             assert!(error.message().contains("expcet"), "{name}: {error}");
         }
         let error = toml::from_str::<super::super::Fault>("kind = \"heal\"\nzap = 3").unwrap_err();

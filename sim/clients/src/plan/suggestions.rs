@@ -66,7 +66,7 @@ mod tests {
     }
 
     #[test]
-    fn all_bug_names_resolve_and_a_typo_gets_a_suggestion() {
+    fn planted_bug_names_resolve_and_a_typo_gets_a_suggestion() {
         let names = bug_names();
         assert!(names.iter().all(|name| !Bug::named(name).is_empty()));
         assert!(names.contains(&"authn-changepw-toctou"));

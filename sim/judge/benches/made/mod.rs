@@ -29,7 +29,7 @@ impl Xorshift {
 }
 
 /// A call in progress.
-struct Call {
+struct CallInProgress {
     function: &'static str,
     key: u64,
     value: String,
@@ -38,8 +38,8 @@ struct Call {
 /// Next step of a client.
 enum ClientStep {
     Invoke,
-    TakeEffect(Call),
-    Return(Call),
+    TakeEffect(CallInProgress),
+    Return(CallInProgress),
 }
 
 /// Generates a history in Jepsen's EDN format, one event per line.
@@ -71,7 +71,7 @@ pub(crate) fn history(seed: u64, size: HistoryParams) -> String {
                 } else {
                     value
                 };
-                let call = Call {
+                let call = CallInProgress {
                     function,
                     key,
                     value,
@@ -119,8 +119,8 @@ pub(crate) fn history(seed: u64, size: HistoryParams) -> String {
     text
 }
 
-fn write_event(text: &mut String, client: u64, stage: &str, call: &Call) {
-    let Call {
+fn write_event(text: &mut String, client: u64, stage: &str, call: &CallInProgress) {
+    let CallInProgress {
         function,
         key,
         value,

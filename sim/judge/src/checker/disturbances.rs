@@ -39,11 +39,11 @@ const TAIL_REMOVED: &str = " removed the log's entries ";
 
 /// Prefix of the description of a clock fault. Such a fault does not make the cluster unstable, because every time
 /// limit allows for clock drift and TTLs do not use the wall clock.
-const CLOCK: &str = "clock of ";
+const CLOCK_FAULT_PREFIX: &str = "clock of ";
 
 /// Prefix of the event that installs another server version on a member. It does not make the cluster unstable, because
 /// it takes effect only when the member restarts, which is a separate event.
-const VERSION: &str = "install ";
+const VERSION_CHANGE_PREFIX: &str = "install ";
 
 /// Description of the event that ends all faults at once. Slow network links are the exception: they have their own end
 /// event.
@@ -52,7 +52,7 @@ const HEAL: &str = "heal";
 /// The time intervals of a run in which the cluster was unstable because of a fault, a restart, a leader change or a
 /// missing leader.
 #[derive(Debug, Default)]
-pub(super) struct Disturbances {
+pub(super) struct UnstablePeriods {
     /// `(start, end)` of each interval in microseconds, sorted by start. `end` is a running maximum, so it is never
     /// below the end of an earlier interval.
     intervals: Vec<(u64, u64)>,
@@ -60,16 +60,16 @@ pub(super) struct Disturbances {
     end_us: u64,
 }
 
-impl Disturbances {
+impl UnstablePeriods {
     /// Finds the intervals of `history` in which the cluster was unstable.
-    pub(super) fn of(history: &History) -> Disturbances {
-        let mut disturbances = Disturbances::default();
-        let mut state = ClusterCondition::default();
+    pub(super) fn of(history: &History) -> UnstablePeriods {
+        let mut disturbances = UnstablePeriods::default();
+        let mut state = StabilityTracker::default();
         // A new cluster has no leader, so it starts out disturbed.
         let mut disturbed_since = Some(0);
         for Event { at_us, what } in &history.events {
             disturbances.end_us = *at_us;
-            let held_us = held_us(what);
+            let held_us = injected_delay_us(what);
             if held_us.is_none() && !state.observe(what) {
                 continue;
             }
@@ -120,7 +120,7 @@ impl Disturbances {
 
 /// Tracks the current leaders and the active faults during a scan of a history's events.
 #[derive(Debug, Default)]
-struct ClusterCondition {
+struct StabilityTracker {
     leaders: BTreeSet<u64>,
     /// Number of active faults for each `(fault kind, affected members)`. The kind is an index into the concatenation
     /// of [`FAULT_PREFIXES`] and [`DISK_FAULT_TEXTS`].
@@ -129,7 +129,7 @@ struct ClusterCondition {
     unknown: bool,
 }
 
-impl ClusterCondition {
+impl StabilityTracker {
     fn is_stable(&self) -> bool {
         !self.leaders.is_empty() && self.faults.is_empty() && !self.unknown
     }
@@ -167,7 +167,10 @@ impl ClusterCondition {
             self.unknown = false;
             return;
         }
-        if what.starts_with(CLOCK) || what.starts_with(VERSION) || what.contains(TAIL_REMOVED) {
+        if what.starts_with(CLOCK_FAULT_PREFIX)
+            || what.starts_with(VERSION_CHANGE_PREFIX)
+            || what.contains(TAIL_REMOVED)
+        {
             return;
         }
         if let Some((member, state)) = what
@@ -216,7 +219,7 @@ impl ClusterCondition {
 
 /// Returns the length of the delay in microseconds, if the event reports that the simulator delayed a member at a named
 /// point in its code (see `sim/src/run/delay_windows.rs`). Such a delay has no end event.
-fn held_us(what: &What) -> Option<u64> {
+fn injected_delay_us(what: &What) -> Option<u64> {
     let What::Fault { what } = what else {
         return None;
     };
@@ -256,7 +259,7 @@ mod tests {
             header: crate::record::Header::default(),
             events: events.collect(),
         };
-        let disturbances = Disturbances::of(&history);
+        let disturbances = UnstablePeriods::of(&history);
         let actual: Vec<bool> = (1..)
             .zip(expected)
             .map(|(second, _)| {
@@ -272,7 +275,7 @@ mod tests {
     }
 
     #[test]
-    fn fault_disturbs_until_its_end_event() {
+    fn cluster_is_unstable_from_the_start_of_a_fault_to_its_end() {
         for (begins, ends) in [
             ("kill n2", "restart n2"),
             ("pause n2", "resume n2"),
@@ -292,7 +295,7 @@ mod tests {
     }
 
     #[test]
-    fn fault_ends_only_with_its_own_end_event_or_a_heal() {
+    fn fault_ends_only_with_its_own_end_event_or_when_all_are_healed() {
         check(&[fault("clock of n2 runs 50 ppm fast")], &[false]);
         let events = [
             fault("kill n2"),
@@ -310,7 +313,7 @@ mod tests {
     }
 
     #[test]
-    fn delay_window_disturbs_for_its_stated_duration() {
+    fn injected_delay_makes_the_cluster_unstable_for_its_duration() {
         let held = fault("hold n2 in commit-to-publish for 1500 ms");
         check(&[held, fault("heal"), fault("heal")], &[true, true, false]);
     }
@@ -333,7 +336,7 @@ mod tests {
     }
 
     #[test]
-    fn stable_periods_end_at_disturbances_and_at_the_end_of_the_history() {
+    fn stable_period_ends_at_the_next_fault_or_the_end_of_the_history() {
         let leads = What::Role {
             member: 1,
             term: 1,
@@ -341,7 +344,7 @@ mod tests {
         };
         let events = [(5, leads), (9, What::Healed), (20, fault("kill n1"))];
         let events = events.map(|(at_us, what)| Event { at_us, what });
-        let disturbances = Disturbances::of(&History {
+        let disturbances = UnstablePeriods::of(&History {
             header: crate::record::Header::default(),
             events: events.to_vec(),
         });

@@ -16,12 +16,12 @@ pub(crate) struct PropertyViolation {
 /// Problems that the checks have found so far. Keeps only the earliest violation and the earliest reason for an
 /// `Undecided` verdict.
 #[derive(Debug, Default)]
-pub(crate) struct Findings {
+pub(crate) struct CheckFindings {
     first_violation: Option<(usize, Verdict)>,
     first_undecided: Option<(usize, Verdict)>,
 }
 
-impl Findings {
+impl CheckFindings {
     /// Records a violation.
     pub(crate) fn record(&mut self, violation: PropertyViolation) {
         let PropertyViolation {

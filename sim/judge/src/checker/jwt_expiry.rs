@@ -4,9 +4,9 @@
 //! as each decision matches the member's clock at some time during the call. A JWT from a login must have the
 //! configured TTL on the clock of the member that signed it.
 
-use super::evidence::{ClientCall, EventPosition, RunEvidence, describe};
-use super::findings::{Findings, PropertyViolation};
-use super::pass::{ReplayPass, TokenUse};
+use super::evidence::{ClientCall, EventPosition, IndexedHistory, describe};
+use super::findings::{CheckFindings, PropertyViolation};
+use super::pass::{ReplayState, TokenUse};
 use crate::record::{Op, Signed};
 
 /// Tolerance for clock readings. Members do not read the clock exactly at the recorded times, and the history has whole
@@ -18,7 +18,7 @@ const SECOND_US: i64 = 1_000_000;
 
 /// Whether the call's JWT was expired at some time during the call, according to the clock of the member that handled
 /// the call.
-pub(super) fn may_be_expired(evidence: &RunEvidence<'_>, call: &ClientCall<'_>) -> bool {
+pub(super) fn may_be_expired(evidence: &IndexedHistory<'_>, call: &ClientCall<'_>) -> bool {
     let signed = call.token.and_then(|login| evidence.run.signed.get(&login));
     let until_us = call.returned.map_or(u64::MAX, |(end, _)| end.at_us);
     let (_, latest) = evidence
@@ -29,9 +29,9 @@ pub(super) fn may_be_expired(evidence: &RunEvidence<'_>, call: &ClientCall<'_>) 
 
 /// Checks the uses of JWTs, and the expiry time of each issued JWT, against the members' clocks.
 pub(super) fn check<'u>(
-    pass: &ReplayPass<'_>,
+    pass: &ReplayState<'_>,
     uses: impl Iterator<Item = &'u TokenUse>,
-    findings: &mut Findings,
+    findings: &mut CheckFindings,
 ) {
     let run = pass.evidence.run;
     if run.signed.is_empty() {
@@ -47,7 +47,7 @@ pub(super) fn check<'u>(
 
 /// Returns a violation if a call was accepted although its JWT was expired throughout the call.
 fn check_use(
-    pass: &ReplayPass<'_>,
+    pass: &ReplayState<'_>,
     TokenUse { call, index }: TokenUse,
 ) -> Option<PropertyViolation> {
     let call = pass.evidence.run.call(call);
@@ -78,7 +78,7 @@ fn check_use(
 }
 
 /// Returns a violation if a login issued a JWT whose expiry time does not match the configured TTL.
-fn check_issued_ttl(evidence: &RunEvidence<'_>, signed: &Signed) -> Option<PropertyViolation> {
+fn check_issued_ttl(evidence: &IndexedHistory<'_>, signed: &Signed) -> Option<PropertyViolation> {
     let login = evidence.run.call(signed.call);
     let (end, _) = login.returned?;
     let rules = evidence.history.header.signed.as_ref();

@@ -4,10 +4,10 @@
 //! it must not outlive its TTL either (P17). A leader change or a restart may reset the timer. A lease must not expire
 //! if a renewal was sent in time to a stable cluster (P21).
 
-use super::disturbances::{Disturbances, SLACK_US};
-use super::evidence::{AgreedEntry, ClientCall, EventPosition, RunEvidence, describe};
-use super::findings::{Findings, PropertyViolation};
-use super::pass::ReplayPass;
+use super::disturbances::{SLACK_US, UnstablePeriods};
+use super::evidence::{AgreedLogEntry, ClientCall, EventPosition, IndexedHistory, describe};
+use super::findings::{CheckFindings, PropertyViolation};
+use super::pass::ReplayState;
 use super::token_lifetimes::{ROUNDING_US, drift_bounds};
 use crate::record::{Op, Outcome, TokenRules};
 use std::collections::BTreeMap;
@@ -23,12 +23,12 @@ const SECOND_US: u64 = 1_000_000;
 const RENEWAL_LEAD_US: u64 = 3_000_000;
 
 /// Checks the timing of lease expiries in the replayed part of the log.
-pub(super) fn check(pass: &ReplayPass<'_>, findings: &mut Findings) {
-    let RunEvidence {
+pub(super) fn check(pass: &ReplayState<'_>, findings: &mut CheckFindings) {
+    let IndexedHistory {
         history, run, log, ..
     } = pass.evidence;
     let mut tracker = LeaseTracker {
-        disturbances: Disturbances::of(history),
+        disturbances: UnstablePeriods::of(history),
         rules: pass.evidence.token_rules(),
         leases: BTreeMap::new(),
         violations: Vec::new(),
@@ -86,7 +86,7 @@ impl TrackedLease<'_, '_> {
 
 /// Tracks live leases through the log and collects violations of their TTLs.
 struct LeaseTracker<'r, 'h> {
-    disturbances: Disturbances,
+    disturbances: UnstablePeriods,
     rules: TokenRules,
     leases: BTreeMap<i64, TrackedLease<'r, 'h>>,
     violations: Vec<PropertyViolation>,
@@ -94,7 +94,7 @@ struct LeaseTracker<'r, 'h> {
 
 impl<'r, 'h> LeaseTracker<'r, 'h> {
     /// Applies a client's grant, renewal or revocation of a lease.
-    fn apply_call(&mut self, entry: &AgreedEntry<'_>, call: &'r ClientCall<'h>) {
+    fn apply_call(&mut self, entry: &AgreedLogEntry<'_>, call: &'r ClientCall<'h>) {
         let (renewed_index, renewed) = (entry.applied.index, entry.first_applied);
         match call.op {
             Op::LeaseGrant { lease, ttl } => {
@@ -131,7 +131,7 @@ impl<'r, 'h> LeaseTracker<'r, 'h> {
 
     /// Applies a `lease-expire` log entry and checks that it came neither too early nor too late. The entry has no
     /// effect if the lease was renewed after the entry was proposed.
-    fn apply_expiry(&mut self, entry: &AgreedEntry<'_>, evidence: &RunEvidence<'_>) {
+    fn apply_expiry(&mut self, entry: &AgreedLogEntry<'_>, evidence: &IndexedHistory<'_>) {
         let Some(note) = entry.applied.lease.as_deref() else {
             return;
         };
@@ -165,8 +165,8 @@ impl<'r, 'h> LeaseTracker<'r, 'h> {
         &mut self,
         id: i64,
         lease: &TrackedLease<'_, '_>,
-        expiry: &AgreedEntry<'_>,
-        evidence: &RunEvidence<'_>,
+        expiry: &AgreedLogEntry<'_>,
+        evidence: &IndexedHistory<'_>,
     ) {
         let was_in_time = |call: &&ClientCall<'_>| {
             let due_us = call.invoked.at_us.saturating_add(RENEWAL_LEAD_US);

@@ -1,12 +1,12 @@
 //! Checks a member's responses about itself: its applied index, its health and whether it is a learner (P4). None of
 //! them may come from a state that is older than the member is allowed to serve (see `evidence/bounds.rs`).
 
-use super::evidence::{ClientCall, RunEvidence, describe};
-use super::findings::Findings;
+use super::evidence::{ClientCall, IndexedHistory, describe};
+use super::findings::CheckFindings;
 use crate::inconclusive_errors::LEARNER;
 use crate::record::{HealthProbe, Op, Outcome};
 
-pub(super) fn check(evidence: &RunEvidence<'_>, findings: &mut Findings) {
+pub(super) fn check(evidence: &IndexedHistory<'_>, findings: &mut CheckFindings) {
     for call in evidence.run.calls.values() {
         let Some((end, outcome)) = call.known_outcome() else {
             continue;
@@ -29,12 +29,12 @@ pub(super) fn check(evidence: &RunEvidence<'_>, findings: &mut Findings) {
 }
 
 fn wrong_applied_index(
-    evidence: &RunEvidence<'_>,
+    evidence: &IndexedHistory<'_>,
     call: &ClientCall<'_>,
     reported: i64,
 ) -> Option<String> {
     let view = call.served.map_or(0, |served| served.index);
-    let least = evidence.bounds.window(call.number).floor.max(view);
+    let least = evidence.bounds.of_call(call.number).floor.max(view);
     let most = evidence.applied_indices.max_during(call);
     let is_right = u64::try_from(reported).is_ok_and(|index| (least..=most).contains(&index));
     (!is_right).then(|| {
@@ -46,7 +46,7 @@ fn wrong_applied_index(
 }
 
 fn wrong_health(
-    evidence: &RunEvidence<'_>,
+    evidence: &IndexedHistory<'_>,
     call: &ClientCall<'_>,
     probe: HealthProbe,
     is_healthy: bool,
@@ -55,7 +55,7 @@ fn wrong_health(
         // A supervisor would restart the member, and a restart does not help one that waits for a quorum.
         return (!is_healthy).then(|| "reported a running member as not live".to_owned());
     }
-    let floor = evidence.bounds.window(call.number).floor;
+    let floor = evidence.bounds.of_call(call.number).floor;
     let applied = evidence.applied_indices.max_during(call);
     (is_healthy && applied < floor).then(|| {
         format!(
@@ -65,8 +65,8 @@ fn wrong_health(
     })
 }
 
-fn wrong_learner(evidence: &RunEvidence<'_>, call: &ClientCall<'_>) -> Option<String> {
-    let window = evidence.bounds.window(call.number);
+fn wrong_learner(evidence: &IndexedHistory<'_>, call: &ClientCall<'_>) -> Option<String> {
+    let window = evidence.bounds.of_call(call.number);
     let mut is_learner = false;
     for entry in evidence.log.entries().filter(|entry| entry.is_ok()) {
         let index = entry.applied.index;

@@ -50,12 +50,12 @@ pub(crate) use statistics::{CallCounts, count};
 
 use crate::record::History;
 use crate::verdict::{Verdict, VerdictKind};
-use evidence::{RunCalls, RunEvidence};
-use findings::Findings;
-use observers::ObserverChecker;
-use queues::QueueChecker;
+use evidence::{IndexedHistory, RunCalls};
+use findings::CheckFindings;
+use observers::ElectionObserverChecker;
+use queues::LockQueueChecker;
 use rejections::RejectionChecker;
-use view_reads::ViewReadChecker;
+use view_reads::ReadViewChecker;
 use watches::WatchChecker;
 
 /// A well-formed history together with its calls, ready to be checked.
@@ -79,13 +79,13 @@ impl<'h> ParsedHistory<'h> {
     /// Checks the clients' calls against the members' records. Returns the verdict, and measurements of how long
     /// revoked access remained usable.
     pub(crate) fn check(&self) -> (Verdict, Staleness) {
-        let mut findings = Findings::default();
-        let evidence = RunEvidence::gather(self.history, &self.run, &mut findings);
+        let mut findings = CheckFindings::default();
+        let evidence = IndexedHistory::gather(self.history, &self.run, &mut findings);
         let mut rejections = RejectionChecker::of(&evidence, &mut findings);
-        let mut view_reads = ViewReadChecker::of(&evidence, &mut findings);
+        let mut view_reads = ReadViewChecker::of(&evidence, &mut findings);
         let mut watches = WatchChecker::of(&evidence);
-        let mut queues = QueueChecker::of(&evidence);
-        let mut observers = ObserverChecker::of(&evidence);
+        let mut queues = LockQueueChecker::of(&evidence);
+        let mut observers = ElectionObserverChecker::of(&evidence);
         let pass = replay::replay(&evidence, &mut findings, |pass, indices, findings| {
             view_reads.visit_state(pass, indices.clone(), findings);
             rejections.visit_state(pass, indices.clone(), findings);

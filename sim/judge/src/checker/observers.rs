@@ -1,9 +1,9 @@
 //! Checks election observers. An observer receives the current leader and then every later leader and value, once and
 //! in order (P19). It receives nothing that was written after it lost the permission to read the election's keys (P13).
 
-use super::evidence::{ClientCall, RunEvidence, describe};
-use super::findings::Findings;
-use super::pass::ReplayPass;
+use super::evidence::{ClientCall, IndexedHistory, describe};
+use super::findings::CheckFindings;
+use super::pass::ReplayState;
 use crate::model::WatcherIdentity;
 use crate::record::{Op, Outcome, Pair};
 use crate::words;
@@ -11,9 +11,9 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
 /// Checks the responses of election Observe calls while the log is replayed.
-pub(super) struct ObserverChecker {
+pub(super) struct ElectionObserverChecker {
     /// Call numbers of the Observe calls, grouped by the log index at which the member accepted each one.
-    opening: BTreeMap<u64, Vec<u64>>,
+    by_start_index: BTreeMap<u64, Vec<u64>>,
     open: Vec<ElectionObserver>,
 }
 
@@ -25,33 +25,37 @@ struct ElectionObserver {
     leaders: Vec<Pair>,
     /// Number of elements of `leaders` that the observer may receive. Later elements were written after its user lost
     /// read permission.
-    permitted: usize,
+    permitted_len: usize,
 }
 
-impl ObserverChecker {
-    pub(super) fn of(evidence: &RunEvidence<'_>) -> ObserverChecker {
+impl ElectionObserverChecker {
+    pub(super) fn of(evidence: &IndexedHistory<'_>) -> ElectionObserverChecker {
         let mut opening: BTreeMap<u64, Vec<u64>> = BTreeMap::new();
         for call in evidence.run.calls.values().filter(|call| call.is_ok()) {
             if let (Op::Observe { .. }, Some(served)) = (call.op, call.served) {
                 opening.entry(served.index).or_default().push(call.number);
             }
         }
-        ObserverChecker {
-            opening,
+        ElectionObserverChecker {
+            by_start_index: opening,
             open: Vec::new(),
         }
     }
 
     /// Records the election leader that each observer should see at the log indices `indices`. The model must hold the
     /// state at the last of these indices.
-    pub(super) fn visit_state(&mut self, pass: &ReplayPass<'_>, indices: RangeInclusive<u64>) {
+    pub(super) fn visit_state(&mut self, pass: &ReplayState<'_>, indices: RangeInclusive<u64>) {
         let index = *indices.start();
-        for number in self.opening.range(indices).flat_map(|(_, calls)| calls) {
+        for number in self
+            .by_start_index
+            .range(indices)
+            .flat_map(|(_, calls)| calls)
+        {
             self.open.push(ElectionObserver {
                 call: *number,
                 watcher: pass.model.watcher(pass.evidence.run.call(*number).caller()),
                 leaders: Vec::new(),
-                permitted: 0,
+                permitted_len: 0,
             });
         }
         for observer in &mut self.open {
@@ -59,7 +63,7 @@ impl ObserverChecker {
             let Op::Observe { name, .. } = call.op else {
                 continue;
             };
-            if index > pass.evidence.bounds.window(call.number).high {
+            if index > pass.evidence.bounds.of_call(call.number).high {
                 continue;
             }
             let leader = pass.model.keys().holder(name);
@@ -67,19 +71,19 @@ impl ObserverChecker {
                 observer.leaders.extend(leader.cloned());
             }
             if pass.model.check_watch(&observer.watcher, call.op).is_ok() {
-                observer.permitted = observer.leaders.len();
+                observer.permitted_len = observer.leaders.len();
             }
         }
     }
 
     /// Compares the leaders that each observer received with the expected ones. Call this after the replay.
-    pub(super) fn finish(&self, pass: &ReplayPass<'_>, findings: &mut Findings) {
+    pub(super) fn finish(&self, pass: &ReplayState<'_>, findings: &mut CheckFindings) {
         for observer in &self.open {
             let call = pass.evidence.run.call(observer.call);
             let Some((end, Outcome::Ok(reply))) = call.known_outcome() else {
                 continue;
             };
-            if pass.stop_index <= pass.evidence.bounds.window(call.number).high {
+            if pass.stop_index <= pass.evidence.bounds.of_call(call.number).high {
                 continue; // The replay stopped early and has reported why.
             }
             if let Some((property, sentence)) = observer.find_violation(call, &reply.kvs) {
@@ -113,7 +117,7 @@ impl ElectionObserver {
                 ),
             ));
         }
-        let late = words::pair(received.get(self.permitted)?);
+        let late = words::pair(received.get(self.permitted_len)?);
         Some((
             "P13",
             format!("{call} received {late} after its user had lost the permission"),

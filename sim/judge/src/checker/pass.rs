@@ -1,8 +1,8 @@
 //! State of a replay of the raft log through the reference model: the model itself, and the facts collected so far.
 //! Only [`replay`](super::replay) modifies this state; the other checks read it.
 
-use super::evidence::{ClientCall, RunEvidence};
-use crate::model::{Accounts, ReferenceModel};
+use super::evidence::{ClientCall, IndexedHistory};
+use crate::model::{AuthAccounts, ReferenceModel};
 use crate::record::{Op, What};
 use std::collections::BTreeSet;
 
@@ -23,8 +23,8 @@ pub(crate) struct TokenUse {
 
 /// State of one replay of the raft log through the reference model.
 #[derive(Debug)]
-pub(crate) struct ReplayPass<'e> {
-    pub(crate) evidence: &'e RunEvidence<'e>,
+pub(crate) struct ReplayState<'e> {
+    pub(crate) evidence: &'e IndexedHistory<'e>,
     /// Model state after the last replayed index.
     pub(crate) model: ReferenceModel,
     /// Auth changes replayed so far, in log order.
@@ -38,9 +38,9 @@ pub(crate) struct ReplayPass<'e> {
     pub(crate) stop_index: u64,
 }
 
-impl<'e> ReplayPass<'e> {
+impl<'e> ReplayState<'e> {
     /// Creates the replay state before the first log entry.
-    pub(crate) fn new(evidence: &'e RunEvidence<'e>) -> ReplayPass<'e> {
+    pub(crate) fn new(evidence: &'e IndexedHistory<'e>) -> ReplayState<'e> {
         let mut model = ReferenceModel::with_rules(evidence.token_rules());
         // Register JWTs from logins too, because a member accepts a JWT before it has applied the login.
         let signed = evidence.run.signed.values();
@@ -49,7 +49,7 @@ impl<'e> ReplayPass<'e> {
             model.register_certificate(*number, user);
         }
         model.set_initial_members(initial_members(evidence));
-        ReplayPass {
+        ReplayState {
             evidence,
             model,
             changes: Vec::new(),
@@ -76,7 +76,7 @@ impl<'e> ReplayPass<'e> {
     ) -> Option<AuthChange> {
         let user = self.evidence.run.user_of(call);
         let op = &*self.model.keys().with_leased_keys(call.op);
-        let mut accounts = Accounts::default();
+        let mut accounts = AuthAccounts::default();
         let mut allowed = true;
         let mut last_change = None;
         for change in self.changes.iter().take_while(|c| c.index <= index) {
@@ -109,7 +109,7 @@ impl<'e> ReplayPass<'e> {
 
 /// Returns the cluster's initial members: every member that appears as started or removed in the history, except those
 /// added by a MemberAdd call.
-fn initial_members(evidence: &RunEvidence<'_>) -> BTreeSet<u64> {
+fn initial_members(evidence: &IndexedHistory<'_>) -> BTreeSet<u64> {
     let started = evidence
         .history
         .events

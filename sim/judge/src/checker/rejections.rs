@@ -3,10 +3,10 @@
 //! The error must be correct in at least one state that the call may have seen, that is, at some log index within the
 //! call's real-time bounds. A restart, a lagging member or a snapshot installation does not excuse a wrong error.
 
-use super::evidence::{ClientCall, RunEvidence, describe};
-use super::findings::Findings;
+use super::evidence::{ClientCall, IndexedHistory, describe};
+use super::findings::CheckFindings;
 use super::jwt_expiry;
-use super::pass::ReplayPass;
+use super::pass::ReplayState;
 use crate::checker::evidence::describe::ViolationKind;
 use crate::inconclusive_errors::is_inconclusive;
 use crate::model::Refusal;
@@ -20,9 +20,9 @@ use std::ops::RangeInclusive;
 pub(super) struct RejectionChecker {
     refusals: BTreeMap<u64, Refusal>,
     /// Call numbers, grouped by the lowest log index whose state the call may have seen.
-    opening: BTreeMap<u64, Vec<u64>>,
+    by_first_index: BTreeMap<u64, Vec<u64>>,
     /// Call numbers, grouped by the highest log index whose state the call may have seen.
-    closing: BTreeMap<u64, Vec<u64>>,
+    by_last_index: BTreeMap<u64, Vec<u64>>,
     /// Rejected calls that may have seen the current replay state, and whose error was not correct in any state so far.
     unjustified: BTreeMap<u64, Refusal>,
     /// Number of auth changes and number of invalidated tokens in the model when the calls in `unjustified` were last
@@ -32,7 +32,10 @@ pub(super) struct RejectionChecker {
 
 impl RejectionChecker {
     /// Collects the rejected calls. An error text that the model does not know is reported as undecided.
-    pub(super) fn of(evidence: &RunEvidence<'_>, findings: &mut Findings) -> RejectionChecker {
+    pub(super) fn of(
+        evidence: &IndexedHistory<'_>,
+        findings: &mut CheckFindings,
+    ) -> RejectionChecker {
         let mut checker = RejectionChecker::default();
         for call in evidence.run.calls.values() {
             let Some((end, Outcome::Refused { code, message })) = call.known_outcome() else {
@@ -69,7 +72,7 @@ impl RejectionChecker {
             if call.served.is_some() && trusts_view && !is_login {
                 continue; // The check of view reads covers it at that index.
             }
-            let window = evidence.bounds.window(call.number);
+            let window = evidence.bounds.of_call(call.number);
             // A serializable read may use a stale state. An invalid-token error may not: lag does not justify it.
             let low = if call.is_serializable() && trusts_view {
                 window.local_low.max(window.floor)
@@ -77,9 +80,13 @@ impl RejectionChecker {
                 window.low
             };
             checker.refusals.insert(call.number, refusal);
-            checker.opening.entry(low).or_default().push(call.number);
             checker
-                .closing
+                .by_first_index
+                .entry(low)
+                .or_default()
+                .push(call.number);
+            checker
+                .by_last_index
                 .entry(window.high.max(low))
                 .or_default()
                 .push(call.number);
@@ -92,14 +99,14 @@ impl RejectionChecker {
     /// state at the last of these indices.
     pub(super) fn visit_state(
         &mut self,
-        pass: &ReplayPass<'_>,
+        pass: &ReplayState<'_>,
         indices: RangeInclusive<u64>,
-        findings: &mut Findings,
+        findings: &mut CheckFindings,
     ) {
         let generation = pass.model.accounts().generation();
         let mut to_try: BTreeSet<u64> = BTreeSet::new();
         for call in self
-            .opening
+            .by_first_index
             .range(indices.clone())
             .flat_map(|(_, calls)| calls)
         {
@@ -122,7 +129,11 @@ impl RejectionChecker {
                 self.unjustified.remove(&call);
             }
         }
-        for call in self.closing.range(indices).flat_map(|(_, calls)| calls) {
+        for call in self
+            .by_last_index
+            .range(indices)
+            .flat_map(|(_, calls)| calls)
+        {
             if let Some(refusal) = self.unjustified.remove(call) {
                 report(pass, pass.evidence.run.call(*call), refusal, findings);
             }
@@ -131,7 +142,7 @@ impl RejectionChecker {
 }
 
 /// Whether `refusal` is a correct error for `call` in the current model state.
-fn is_justified(pass: &ReplayPass<'_>, call: &ClientCall<'_>, refusal: Refusal) -> bool {
+fn is_justified(pass: &ReplayState<'_>, call: &ClientCall<'_>, refusal: Refusal) -> bool {
     let model = &pass.model;
     if let Op::Login { user, password } = call.op {
         return match refusal {
@@ -168,14 +179,14 @@ fn is_justified(pass: &ReplayPass<'_>, call: &ClientCall<'_>, refusal: Refusal) 
 }
 
 /// Whether the user named by the call's credential does not exist.
-fn is_user_deleted(pass: &ReplayPass<'_>, call: &ClientCall<'_>) -> bool {
+fn is_user_deleted(pass: &ReplayState<'_>, call: &ClientCall<'_>) -> bool {
     let user = pass.evidence.run.user_of(call);
     !user.is_empty() && pass.model.accounts().user(user).is_none()
 }
 
 /// Explains why the token of the login call `login` should have been accepted. The usual cause is a lagging member that
 /// did not wait until it had applied the login's log entry.
-fn describe_valid_token(pass: &ReplayPass<'_>, call: &ClientCall<'_>, login: u64) -> String {
+fn describe_valid_token(pass: &ReplayState<'_>, call: &ClientCall<'_>, login: u64) -> String {
     let valid = format!("the token of login {login} was valid throughout the call");
     let Some((token, (end, _))) = pass.model.token(login).zip(call.returned) else {
         return valid;
@@ -194,7 +205,12 @@ fn describe_valid_token(pass: &ReplayPass<'_>, call: &ClientCall<'_>, login: u64
     )
 }
 
-fn report(pass: &ReplayPass<'_>, call: &ClientCall<'_>, refusal: Refusal, findings: &mut Findings) {
+fn report(
+    pass: &ReplayState<'_>,
+    call: &ClientCall<'_>,
+    refusal: Refusal,
+    findings: &mut CheckFindings,
+) {
     let Some((end, _)) = call.known_outcome() else {
         return;
     };

@@ -6,14 +6,14 @@
 //! index, the report was wrong and the verdict is `Undecided`. If it matches none, the read is a violation.
 
 use super::attribution::responses::matches_expected;
-use super::evidence::{RunEvidence, describe};
-use super::findings::{Findings, PropertyViolation};
+use super::evidence::{IndexedHistory, describe};
+use super::findings::{CheckFindings, PropertyViolation};
 use super::replay::replay;
 use std::collections::BTreeMap;
 
 /// Inclusive range of log indices that a serializable read may have been served from.
 #[derive(Clone, Copy, Debug, Default)]
-struct CandidateIndices {
+struct CandidateIndexRange {
     /// Lowest possible log index: the highest index that the member had served before the call was sent, or its applied
     /// index on disk when it started, whichever is higher.
     low: u64,
@@ -24,9 +24,9 @@ struct CandidateIndices {
 /// Rechecks the serializable reads whose response did not match the state at the log index that their member reported.
 /// Reports `Undecided` if another permitted index matches, and a violation if none does.
 pub(super) fn recheck(
-    evidence: &RunEvidence<'_>,
+    evidence: &IndexedHistory<'_>,
     mismatches: BTreeMap<u64, PropertyViolation>,
-    findings: &mut Findings,
+    findings: &mut CheckFindings,
 ) {
     if mismatches.is_empty() {
         return;
@@ -59,15 +59,15 @@ pub(super) fn recheck(
 
 /// Returns, for each read in `mismatches`, the range of log indices that it may have been served from.
 fn ranges(
-    evidence: &RunEvidence<'_>,
+    evidence: &IndexedHistory<'_>,
     mismatches: &BTreeMap<u64, PropertyViolation>,
-) -> BTreeMap<u64, CandidateIndices> {
+) -> BTreeMap<u64, CandidateIndexRange> {
     let range = |number: &u64| {
         let call = evidence.run.call(*number);
         let stored = call.served.map_or(0, |served| served.start_index);
-        let low = evidence.bounds.window(*number).floor.max(stored);
+        let low = evidence.bounds.of_call(*number).floor.max(stored);
         let high = evidence.applied_indices.max_during(call).max(low);
-        (*number, CandidateIndices { low, high })
+        (*number, CandidateIndexRange { low, high })
     };
     mismatches.keys().map(range).collect()
 }
@@ -75,11 +75,11 @@ fn ranges(
 /// Replays the log a second time. Returns, for each read, the first log index in its range whose state matches its
 /// response. Also returns the first index that was not replayed.
 fn find_matching_indices(
-    evidence: &RunEvidence<'_>,
-    ranges: &BTreeMap<u64, CandidateIndices>,
+    evidence: &IndexedHistory<'_>,
+    ranges: &BTreeMap<u64, CandidateIndexRange>,
 ) -> (BTreeMap<u64, u64>, u64) {
     // The first replay has already reported any problem with the log.
-    let mut discarded = Findings::default();
+    let mut discarded = CheckFindings::default();
     let mut opening: BTreeMap<u64, Vec<u64>> = BTreeMap::new();
     for (call, range) in ranges {
         opening.entry(range.low).or_default().push(*call);

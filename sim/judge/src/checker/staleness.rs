@@ -3,8 +3,8 @@
 //! Any lagging member can allow such reads, so they are measured and are not a violation. Once the faults are healed,
 //! however, every member must catch up within a time limit.
 
-use super::evidence::{RunEvidence, describe, log_position};
-use super::findings::{Findings, PropertyViolation};
+use super::evidence::{IndexedHistory, describe, log_position};
+use super::findings::{CheckFindings, PropertyViolation};
 use super::view_reads::ReadAfterRevocation;
 use crate::record::{Event, What};
 
@@ -34,9 +34,9 @@ pub struct Staleness {
 /// Measures how long revoked access remained usable. Reports a violation for a read that still used it too long after
 /// the faults were healed.
 pub(super) fn measure(
-    evidence: &RunEvidence<'_>,
+    evidence: &IndexedHistory<'_>,
     stale: &[ReadAfterRevocation],
-    findings: &mut Findings,
+    findings: &mut CheckFindings,
 ) -> Staleness {
     let mut staleness = Staleness::default();
     if stale.is_empty() {
@@ -86,7 +86,7 @@ pub(super) fn measure(
 }
 
 /// Returns `(time, index)` for each response that raised the highest acknowledged log index.
-fn acknowledged_indices(evidence: &RunEvidence<'_>) -> Vec<(u64, u64)> {
+fn acknowledged_indices(evidence: &IndexedHistory<'_>) -> Vec<(u64, u64)> {
     let mut answered: Vec<(u64, u64)> = Vec::new();
     for Event { at_us, what } in &evidence.history.events {
         let What::Return { call, .. } = what else {

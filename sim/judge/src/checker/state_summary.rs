@@ -1,7 +1,7 @@
 //! Formats a model state as one line that shows only the users, roles and keys which certain calls refer to.
 
-use super::evidence::RunEvidence;
-use super::findings::Findings;
+use super::evidence::IndexedHistory;
+use super::findings::CheckFindings;
 use super::replay::replay;
 use crate::model::ReferenceModel;
 use crate::record::Op;
@@ -14,14 +14,14 @@ const MAX_SHOWN: usize = 4;
 
 /// The users, roles and keys that a state summary covers.
 #[derive(Debug, Default)]
-struct SummaryScope<'h> {
+struct StateSummaryScope<'h> {
     users: BTreeSet<&'h str>,
     roles: BTreeSet<&'h str>,
     /// Key ranges to show, as `(key, range_end)`.
     keys: BTreeSet<(&'h str, &'h str)>,
 }
 
-impl<'h> SummaryScope<'h> {
+impl<'h> StateSummaryScope<'h> {
     /// Adds the users, roles and keys that `op` refers to.
     fn add(&mut self, op: &'h Op) {
         match op {
@@ -161,8 +161,8 @@ impl<'h> SummaryScope<'h> {
 ///
 /// The lines show the expected state, not the actual state of any member. The result is empty if `calls` is empty or
 /// the call's log index is unknown.
-pub(super) fn around(evidence: &RunEvidence<'_>, calls: &[u64]) -> Vec<String> {
-    let RunEvidence { run, log, .. } = evidence;
+pub(super) fn around(evidence: &IndexedHistory<'_>, calls: &[u64]) -> Vec<String> {
+    let IndexedHistory { run, log, .. } = evidence;
     let Some(first) = calls.first().map(|number| run.call(*number)) else {
         return Vec::new();
     };
@@ -172,7 +172,7 @@ pub(super) fn around(evidence: &RunEvidence<'_>, calls: &[u64]) -> Vec<String> {
     let Some(index) = evidence.view_index(first).or(entry) else {
         return Vec::new();
     };
-    let mut scope = SummaryScope::default();
+    let mut scope = StateSummaryScope::default();
     for number in calls {
         let call = run.call(*number);
         let user = run.user_of(call);
@@ -181,7 +181,7 @@ pub(super) fn around(evidence: &RunEvidence<'_>, calls: &[u64]) -> Vec<String> {
     }
     // Replay from the start. This runs only for violations, whereas keeping every state would slow down every passing
     // run.
-    let mut discarded = Findings::default();
+    let mut discarded = CheckFindings::default();
     let (mut before, mut at) = (None, None);
     let second_pass = replay(evidence, &mut discarded, |pass, indices, _| {
         if indices.contains(&index.saturating_sub(1)) {

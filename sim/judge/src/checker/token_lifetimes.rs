@@ -4,10 +4,10 @@
 //! and an unused token must expire (P17). All limits allow for clock drift. The deadlines do not apply while the
 //! cluster is unstable, for example during a fault.
 
-use super::disturbances::{Disturbances, SLACK_US};
-use super::evidence::{AgreedEntry, ClientCall, EventPosition, RunEvidence, describe};
-use super::findings::{Findings, PropertyViolation};
-use super::pass::{ReplayPass, TokenUse};
+use super::disturbances::{SLACK_US, UnstablePeriods};
+use super::evidence::{AgreedLogEntry, ClientCall, EventPosition, IndexedHistory, describe};
+use super::findings::{CheckFindings, PropertyViolation};
+use super::pass::{ReplayState, TokenUse};
 use crate::model::IssuedToken;
 use crate::record::{TokenNote, TokenRules};
 use std::collections::BTreeMap;
@@ -56,8 +56,8 @@ pub(super) fn drift_bounds(own_us: u128, rules: TokenRules) -> (u64, u64) {
 
 /// Returns a violation if the `token-expire` log entry came too early for the token issued by the login call `login`.
 pub(super) fn expired_early(
-    pass: &ReplayPass<'_>,
-    entry: &AgreedEntry<'_>,
+    pass: &ReplayState<'_>,
+    entry: &AgreedLogEntry<'_>,
     login: u64,
 ) -> Option<PropertyViolation> {
     let last = pass.model.token(login)?.refreshed_at;
@@ -85,12 +85,12 @@ pub(super) fn expired_early(
 
 /// Checks each use of a simple token against the refresh and expiry entries in the log.
 pub(super) fn check<'u>(
-    pass: &ReplayPass<'_>,
+    pass: &ReplayState<'_>,
     uses: impl Iterator<Item = &'u TokenUse>,
-    findings: &mut Findings,
+    findings: &mut CheckFindings,
 ) {
     let timeline = TokenTimeline {
-        disturbances: Disturbances::of(pass.evidence.history),
+        disturbances: UnstablePeriods::of(pass.evidence.history),
         limits: TokenTimeLimits::of(pass.evidence.token_rules()),
         refreshes: refresh_times(pass),
         presented: presentation_times(pass.evidence),
@@ -107,7 +107,7 @@ pub(super) fn check<'u>(
 
 /// The times at which each simple token was refreshed and presented.
 struct TokenTimeline {
-    disturbances: Disturbances,
+    disturbances: UnstablePeriods,
     limits: TokenTimeLimits,
     /// For each login call, the times at which its own log entry and each refresh of its token were first applied, in
     /// ascending order and in microseconds.
@@ -121,7 +121,7 @@ impl TokenTimeline {
     /// Returns a violation if the call used a simple token and no log entry refreshed that token in time.
     fn check_refreshed(
         &self,
-        pass: &ReplayPass<'_>,
+        pass: &ReplayState<'_>,
         call: &ClientCall<'_>,
     ) -> Option<PropertyViolation> {
         let login = call.token?;
@@ -158,7 +158,7 @@ impl TokenTimeline {
     /// Returns a violation if the call was accepted with a token that should have expired.
     fn check_not_overdue(
         &self,
-        pass: &ReplayPass<'_>,
+        pass: &ReplayState<'_>,
         call: &ClientCall<'_>,
         index: u64,
     ) -> Option<PropertyViolation> {
@@ -210,7 +210,7 @@ fn violation_at(
 }
 
 /// Returns, for each login call, the times at which its own log entry and each refresh of its token were first applied.
-fn refresh_times(pass: &ReplayPass<'_>) -> BTreeMap<u64, Vec<u64>> {
+fn refresh_times(pass: &ReplayState<'_>) -> BTreeMap<u64, Vec<u64>> {
     let mut reports: BTreeMap<u64, Vec<u64>> = BTreeMap::new();
     let mut logins = BTreeMap::new();
     for entry in pass.evidence.log.entries() {
@@ -236,7 +236,7 @@ fn refresh_times(pass: &ReplayPass<'_>) -> BTreeMap<u64, Vec<u64>> {
 }
 
 /// Returns the send and return times of the calls that presented each login's token.
-fn presentation_times(evidence: &RunEvidence<'_>) -> BTreeMap<u64, Vec<(u64, u64)>> {
+fn presentation_times(evidence: &IndexedHistory<'_>) -> BTreeMap<u64, Vec<(u64, u64)>> {
     let mut presented: BTreeMap<u64, Vec<(u64, u64)>> = BTreeMap::new();
     for call in evidence.run.calls.values() {
         if let Some(login) = call.token {

@@ -5,9 +5,9 @@
 //! replay are collected for later checks.
 
 use super::attribution::{self, DecisionComparison, disclosure, responses};
-use super::evidence::{ClientCall, RunEvidence, describe};
-use super::findings::{Findings, PropertyViolation};
-use super::pass::{ReplayPass, TokenUse};
+use super::evidence::{ClientCall, IndexedHistory, describe};
+use super::findings::{CheckFindings, PropertyViolation};
+use super::pass::{ReplayState, TokenUse};
 use crate::model::Refusal;
 use crate::record::Outcome;
 use std::collections::BTreeMap;
@@ -24,7 +24,7 @@ pub(super) struct ReadAfterRevocation {
 /// Checks the calls that a member answered from a snapshot of its state (a read view) and that have no log entry. It
 /// runs during the replay, and collects results for later checks.
 #[derive(Debug, Default)]
-pub(super) struct ViewReadChecker {
+pub(super) struct ReadViewChecker {
     /// `(log index, call number)` for each call that was answered from the state at that index without a log entry,
     /// sorted by index.
     served: Vec<(u64, u64)>,
@@ -43,16 +43,19 @@ pub(super) struct ViewReadChecker {
     pub(super) uses: Vec<TokenUse>,
 }
 
-impl ViewReadChecker {
+impl ReadViewChecker {
     /// Collects the calls that were answered without a log entry, and checks that no member served an older state than
     /// it had served before.
-    pub(super) fn of(evidence: &RunEvidence<'_>, findings: &mut Findings) -> ViewReadChecker {
-        let mut checker = ViewReadChecker::default();
+    pub(super) fn of(
+        evidence: &IndexedHistory<'_>,
+        findings: &mut CheckFindings,
+    ) -> ReadViewChecker {
+        let mut checker = ReadViewChecker::default();
         let bounds = &evidence.bounds;
         for call in evidence.run.calls.values() {
             if let Some(index) = evidence.view_index(call) {
                 checker.served.push((index, call.number));
-                let low = bounds.window(call.number).low;
+                let low = bounds.of_call(call.number).low;
                 if call.is_serializable() && call.is_ok() && index < low {
                     checker.lagging.entry(low).or_default().push(call.number);
                 }
@@ -60,7 +63,7 @@ impl ViewReadChecker {
         }
         checker.served.sort_unstable();
         for call in bounds.outdated_reads.keys() {
-            let low = bounds.window(*call).low;
+            let low = bounds.of_call(*call).low;
             checker.outdated.entry(low).or_default().push(*call);
         }
         checker.check_monotonic_reads(evidence, findings);
@@ -69,7 +72,11 @@ impl ViewReadChecker {
 
     /// Checks that no member serves an older state than it has served before, even after a restart, and that a new
     /// member serves nothing before it has caught up.
-    fn check_monotonic_reads(&mut self, evidence: &RunEvidence<'_>, findings: &mut Findings) {
+    fn check_monotonic_reads(
+        &mut self,
+        evidence: &IndexedHistory<'_>,
+        findings: &mut CheckFindings,
+    ) {
         for call in evidence
             .run
             .calls
@@ -79,7 +86,7 @@ impl ViewReadChecker {
             let (Some(served), Some((end, _))) = (call.served, call.known_outcome()) else {
                 continue;
             };
-            let (number, floor) = (&call.number, evidence.bounds.window(call.number).floor);
+            let (number, floor) = (&call.number, evidence.bounds.of_call(call.number).floor);
             if served.index >= floor {
                 continue;
             }
@@ -108,9 +115,9 @@ impl ViewReadChecker {
     /// have seen that state.
     pub(super) fn visit_state(
         &mut self,
-        pass: &ReplayPass<'_>,
+        pass: &ReplayState<'_>,
         indices: RangeInclusive<u64>,
-        findings: &mut Findings,
+        findings: &mut CheckFindings,
     ) {
         let run = pass.evidence.run;
         let first = self
@@ -140,7 +147,7 @@ impl ViewReadChecker {
     }
 
     /// Reports the stale linearizable reads that remain unchecked because the replay stopped before their log index.
-    pub(super) fn finish(&self, pass: &ReplayPass<'_>, findings: &mut Findings) {
+    pub(super) fn finish(&self, pass: &ReplayState<'_>, findings: &mut CheckFindings) {
         for call in self
             .outdated
             .range(pass.stop_index..)
@@ -156,10 +163,10 @@ impl ViewReadChecker {
     /// Checks the response of a call that was answered from the state at log index `index`, without a log entry.
     fn check_response(
         &mut self,
-        pass: &ReplayPass<'_>,
+        pass: &ReplayState<'_>,
         index: u64,
         call: &ClientCall<'_>,
-        findings: &mut Findings,
+        findings: &mut CheckFindings,
     ) {
         let expected = pass.model.read(call.caller(), call.op);
         let Some((end, outcome)) = call.known_outcome() else {
@@ -201,8 +208,8 @@ impl ViewReadChecker {
 
 /// For a serializable read that succeeded on a lagging member, returns the revocation that the member had not applied
 /// yet. Returns `None` if the current model state allows the read too.
-fn missed_revocation(pass: &ReplayPass<'_>, call: &ClientCall<'_>) -> Option<ReadAfterRevocation> {
-    let low = pass.evidence.bounds.window(call.number).low;
+fn missed_revocation(pass: &ReplayState<'_>, call: &ClientCall<'_>) -> Option<ReadAfterRevocation> {
+    let low = pass.evidence.bounds.of_call(call.number).low;
     let since = match pass.model.decide(call.caller(), call.op) {
         Err(Refusal::InvalidToken) => {
             let token = call.token.and_then(|login| pass.model.token(login))?;

@@ -22,7 +22,7 @@ pub(super) fn read(line: &str, check_header: HeaderCheck<'_>) -> Result<Header, 
     /// The fields that a history file's header has in every format version. They are read first, because a newer
     /// version may have other fields too.
     #[derive(Deserialize)]
-    struct VersionFields {
+    struct HeaderVersionFields {
         format: String,
         version: u64,
     }
@@ -32,7 +32,7 @@ pub(super) fn read(line: &str, check_header: HeaderCheck<'_>) -> Result<Header, 
          (docs/histories.md)";
         return Err(LineError::at_start(what));
     }
-    let VersionFields { format, version } = serde_json::from_str(line)?;
+    let HeaderVersionFields { format, version } = serde_json::from_str(line)?;
     if format != FORMAT {
         let format = format.escape_default();
         let what = format!("the format is `{format}`, not `{FORMAT}`");

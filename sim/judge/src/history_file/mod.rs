@@ -134,7 +134,7 @@ pub fn load_history_from(
         let line: EventLine = match serde_json::from_str(text) {
             Ok(line) => line,
             Err(cause) => match serde_json::from_str(text) {
-                Ok(Trailer { end }) => {
+                Ok(HistoryTrailer { end }) => {
                     lines.check_trailer(end, events.len())?;
                     break;
                 }
@@ -173,7 +173,7 @@ pub fn save_history(path: impl AsRef<Path>, history: &History) -> Result<(), His
             output.write_all(b"\n")?;
         }
         let end = history.events.len();
-        serde_json::to_writer(&mut output, &Trailer { end })?;
+        serde_json::to_writer(&mut output, &HistoryTrailer { end })?;
         output.write_all(b"\n")?;
         output.flush()
     };
@@ -183,7 +183,7 @@ pub fn save_history(path: impl AsRef<Path>, history: &History) -> Result<(), His
 /// Last line of a history file.
 #[derive(Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
-struct Trailer {
+struct HistoryTrailer {
     /// Number of events in the file.
     end: usize,
 }

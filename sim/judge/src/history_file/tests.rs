@@ -250,7 +250,7 @@ fn saved_history_loads_unchanged() {
 }
 
 #[test]
-fn invalid_message_events_are_rejected() {
+fn malformed_raft_message_events_are_rejected() {
     let rows = [
         (
             r#"[[1,4,"app",1,1,1,1,[]]]"#,
@@ -341,7 +341,7 @@ fn invalid_header_values_are_rejected() {
 }
 
 #[test]
-fn failed_header_check_is_reported_at_its_field() {
+fn custom_header_check_failure_points_at_the_offending_field() {
     let check_header =
         |header: &Header| header.bug.as_ref().map(|bug| ("bug", format!("no {bug}")));
     for (value, name) in [("\"x\"", "x"), (" \"y/a\"", "y/a")] {
@@ -356,7 +356,7 @@ fn failed_header_check_is_reported_at_its_field() {
 }
 
 #[test]
-fn column_of_ignores_strings_that_look_like_the_field_name() {
+fn field_column_lookup_ignores_string_values_equal_to_the_field_name() {
     let line = r#"{"client":"member","what":"\"member\":1","member" : 7}"#;
     assert_eq!(column_of(line, "member"), line.find('7').map(|at| at + 1));
     assert_eq!(column_of(line, "call"), None);
@@ -374,7 +374,7 @@ fn unsupported_format_version_is_rejected() {
 }
 
 #[test]
-fn truncated_file_or_wrong_trailer_is_rejected() {
+fn truncated_file_or_wrong_event_count_is_rejected() {
     assert_error(
         &[HEADER, INVOKE, RETURN],
         ":3:1: the file is truncated: the last line, with the number of events, is missing",
@@ -472,7 +472,7 @@ fn login() -> String {
 }
 
 #[test]
-fn calls_out_of_order_are_rejected() {
+fn call_events_in_an_impossible_order_are_rejected() {
     let early = r#"{"at_us":4,"event":"healed"}"#;
     let odd = INVOKE.replace(
         r#"{"do":"auth-enable"}"#,
@@ -519,7 +519,7 @@ fn calls_out_of_order_are_rejected() {
 }
 
 #[test]
-fn member_records_that_match_no_call_are_rejected() {
+fn member_events_that_refer_to_no_matching_call_are_rejected() {
     let proposed = event(r#""proposed","member":2,"call":1,"request_id":9"#);
     let served = event(r#""served","member":2,"call":1,"index":9"#);
     let applied = event(

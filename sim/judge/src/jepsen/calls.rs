@@ -7,7 +7,7 @@ use crate::linearizability::{History, Model, Pending};
 use std::collections::BTreeMap;
 
 /// Result of a call, according to the Jepsen `:ok` or `:fail` event that completed it.
-pub(super) enum Completion<A> {
+pub(super) enum CallCompletion<A> {
     /// The call returned this response.
     Answer(A),
     /// The call definitely had no effect.
@@ -24,7 +24,7 @@ pub(super) trait EventDecoder<M: Model> {
         &self,
         begun: &JepsenEvent<'_>,
         ended: &JepsenEvent<'_>,
-    ) -> Result<Completion<M::Answer>, ParseError>;
+    ) -> Result<CallCompletion<M::Answer>, ParseError>;
 }
 
 /// Builds a history from the events, which were parsed from `text`.
@@ -72,8 +72,8 @@ pub(super) fn build_history<M: Model>(
         }
         if event.stage != EventType::Info {
             match decoder.decode_completion(call, event)? {
-                Completion::Answer(answer) => history.answer(pending, answer),
-                Completion::Withdrawn => history.withdraw(pending),
+                CallCompletion::Answer(answer) => history.answer(pending, answer),
+                CallCompletion::Withdrawn => history.withdraw(pending),
             }
         }
     }

@@ -1,6 +1,6 @@
 //! Decodes `:get`, `:put` and `:append` events as calls to a key-value store.
 
-use super::calls::{Completion, EventDecoder};
+use super::calls::{CallCompletion, EventDecoder};
 use super::edn::{EdnForm, EdnValue};
 use super::event::{EventType, JepsenEvent};
 use super::keys::key;
@@ -25,11 +25,11 @@ impl EventDecoder<KeyValue> for KeyValueDecoder {
         &self,
         begun: &JepsenEvent<'_>,
         ended: &JepsenEvent<'_>,
-    ) -> Result<Completion<KeyValueAnswer>, ParseError> {
+    ) -> Result<CallCompletion<KeyValueAnswer>, ParseError> {
         if ended.stage == EventType::Fail {
-            return Ok(Completion::Withdrawn);
+            return Ok(CallCompletion::Withdrawn);
         }
-        Ok(Completion::Answer(match begun.f.as_ref() {
+        Ok(CallCompletion::Answer(match begun.f.as_ref() {
             "get" => KeyValueAnswer::Value(content(ended.required_value()?)),
             _ => KeyValueAnswer::Done,
         }))

@@ -24,10 +24,10 @@ pub struct Recording {
     pub format: Format,
     /// The kind of data object that the history tests. It selects the model against which the history is checked.
     pub object: Object,
-    calls: TypedHistory,
+    calls: DecodedHistory,
 }
 
-enum TypedHistory {
+enum DecodedHistory {
     Register(History<Register>),
     Versioned(History<VersionedRegister>),
     KeyValue(History<KeyValue>),
@@ -63,29 +63,31 @@ impl Recording {
     /// Checks the history for linearizability.
     pub fn judge(&self) -> Verdict {
         match &self.calls {
-            TypedHistory::Register(history) => check(&Register::default(), history),
-            TypedHistory::Versioned(history) => check(&VersionedRegister::default(), history),
-            TypedHistory::KeyValue(history) => check(&KeyValue, history),
+            DecodedHistory::Register(history) => check(&Register::default(), history),
+            DecodedHistory::Versioned(history) => check(&VersionedRegister::default(), history),
+            DecodedHistory::KeyValue(history) => check(&KeyValue, history),
         }
     }
 
     /// Checks the history for linearizability, and returns only the kind of the verdict, without an explanation.
     pub fn judge_briefly(&self) -> VerdictKind {
         match &self.calls {
-            TypedHistory::Register(history) => check_briefly(&Register::default(), history, BUDGET),
-            TypedHistory::Versioned(history) => {
+            DecodedHistory::Register(history) => {
+                check_briefly(&Register::default(), history, BUDGET)
+            }
+            DecodedHistory::Versioned(history) => {
                 check_briefly(&VersionedRegister::default(), history, BUDGET)
             }
-            TypedHistory::KeyValue(history) => check_briefly(&KeyValue, history, BUDGET),
+            DecodedHistory::KeyValue(history) => check_briefly(&KeyValue, history, BUDGET),
         }
     }
 
     /// Returns the number of calls.
     pub fn len(&self) -> usize {
         match &self.calls {
-            TypedHistory::Register(history) => history.len(),
-            TypedHistory::Versioned(history) => history.len(),
-            TypedHistory::KeyValue(history) => history.len(),
+            DecodedHistory::Register(history) => history.len(),
+            DecodedHistory::Versioned(history) => history.len(),
+            DecodedHistory::KeyValue(history) => history.len(),
         }
     }
 
@@ -117,22 +119,24 @@ fn parse(text: &str, object: Option<Object>) -> Result<Recording, ParseError> {
     })?;
     let mut events = format.events(text)?;
     // If values have both a key and a version, the key comes first.
-    let mut has_versions = versions::split_off(&mut events);
+    let mut has_versions = versions::split_versions(&mut events);
     if !has_versions {
         split_keys(&mut events);
-        has_versions = versions::split_off(&mut events);
+        has_versions = versions::split_versions(&mut events);
     }
     let object = object.unwrap_or_else(|| Object::guess(&events));
     object.check_supports(&events)?;
     let calls = match object {
         Object::Register | Object::CasRegister if has_versions => {
             let decoder = VersionedRegisterDecoder(RegisterDecoder(format));
-            TypedHistory::Versioned(build_history(text, &events, &decoder)?)
+            DecodedHistory::Versioned(build_history(text, &events, &decoder)?)
         }
         Object::Register | Object::CasRegister => {
-            TypedHistory::Register(build_history(text, &events, &RegisterDecoder(format))?)
+            DecodedHistory::Register(build_history(text, &events, &RegisterDecoder(format))?)
         }
-        Object::KeyValue => TypedHistory::KeyValue(build_history(text, &events, &KeyValueDecoder)?),
+        Object::KeyValue => {
+            DecodedHistory::KeyValue(build_history(text, &events, &KeyValueDecoder)?)
+        }
     };
     Ok(Recording {
         format,

@@ -1,6 +1,6 @@
 //! Decodes `:read`, `:write` and `:cas` events as calls to registers.
 
-use super::calls::{Completion, EventDecoder};
+use super::calls::{CallCompletion, EventDecoder};
 use super::edn::{EdnForm, EdnValue};
 use super::event::{EventType, JepsenEvent, abbreviate};
 use super::format::Format;
@@ -34,17 +34,17 @@ impl EventDecoder<Register> for RegisterDecoder {
         &self,
         begun: &JepsenEvent<'_>,
         ended: &JepsenEvent<'_>,
-    ) -> Result<Completion<RegisterAnswer>, ParseError> {
+    ) -> Result<CallCompletion<RegisterAnswer>, ParseError> {
         if ended.stage == EventType::Fail {
             // In a log, a failed `:cas` with only its two values means that the comparison failed.
             let compared = self.0 == Format::Log && begun.f == "cas";
             return Ok(match pair(ended.value.as_ref()).filter(|_| compared) {
-                Some(_) => Completion::Answer(RegisterAnswer::Other),
-                None => Completion::Withdrawn,
+                Some(_) => CallCompletion::Answer(RegisterAnswer::Other),
+                None => CallCompletion::Withdrawn,
             });
         }
         if begun.f == "read" {
-            return Ok(Completion::Answer(RegisterAnswer::Value(value(
+            return Ok(CallCompletion::Answer(RegisterAnswer::Value(value(
                 ended.required_value()?,
             ))));
         }
@@ -59,7 +59,7 @@ impl EventDecoder<Register> for RegisterDecoder {
                 );
                 Err(ParseError::new(completed.at, what))
             }
-            _ => Ok(Completion::Answer(RegisterAnswer::Done)),
+            _ => Ok(CallCompletion::Answer(RegisterAnswer::Done)),
         }
     }
 }

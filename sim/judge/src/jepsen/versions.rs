@@ -1,7 +1,7 @@
 //! Decodes register values that are `[version value]` pairs, as in Jepsen's etcd test. For example, a request has `[nil
 //! 3]` and its response has `[7 3]`.
 
-use super::calls::{Completion, EventDecoder};
+use super::calls::{CallCompletion, EventDecoder};
 use super::edn::EdnValue;
 use super::event::{EventType, JepsenEvent};
 use super::parse_error::ParseError;
@@ -10,7 +10,7 @@ use crate::objects::{Register, RegisterCall, VersionedAnswer, VersionedRegister}
 
 /// If every event's value is a `[version value]` pair, splits each pair into the event's version and value. Returns
 /// whether the values were split.
-pub(super) fn split_off(events: &mut [JepsenEvent<'_>]) -> bool {
+pub(super) fn split_versions(events: &mut [JepsenEvent<'_>]) -> bool {
     if events.is_empty() || !events.iter().all(may_have_version) {
         return false;
     }
@@ -54,12 +54,14 @@ impl EventDecoder<VersionedRegister> for VersionedRegisterDecoder {
         &self,
         begun: &JepsenEvent<'_>,
         ended: &JepsenEvent<'_>,
-    ) -> Result<Completion<VersionedAnswer>, ParseError> {
+    ) -> Result<CallCompletion<VersionedAnswer>, ParseError> {
         let version = ended.version;
         Ok(
             match EventDecoder::<Register>::decode_completion(&self.0, begun, ended)? {
-                Completion::Answer(told) => Completion::Answer(VersionedAnswer { told, version }),
-                Completion::Withdrawn => Completion::Withdrawn,
+                CallCompletion::Answer(told) => {
+                    CallCompletion::Answer(VersionedAnswer { told, version })
+                }
+                CallCompletion::Withdrawn => CallCompletion::Withdrawn,
             },
         )
     }

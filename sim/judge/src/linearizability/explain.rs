@@ -5,7 +5,7 @@ use super::budget::Budget;
 use super::history::{CallOutcome, History, RecordedCall};
 use super::minimise::{Counterexample, minimise};
 use super::model::Model;
-use super::partition::Partition;
+use super::partition::HistoryPartition;
 use super::search::{PartitionSearch, REJECTING_STATES_MAX};
 use crate::verdict::Verdict;
 
@@ -17,7 +17,7 @@ const LISTED_MAX: usize = 40;
 pub(super) fn explain<M: Model>(
     model: &M,
     history: &History<M>,
-    part: &Partition<'_, M>,
+    part: &HistoryPartition<'_, M>,
     blocked: usize,
     budget: Budget,
 ) -> Verdict {

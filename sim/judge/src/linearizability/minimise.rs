@@ -8,8 +8,8 @@
 use super::budget::Budget;
 use super::history::{CallOutcome, History};
 use super::model::Model;
-use super::partition::Partition;
-use super::search::{PartitionResult, PartitionSearch};
+use super::partition::HistoryPartition;
+use super::search::{PartitionSearch, PartitionSearchResult};
 use std::collections::BTreeSet;
 
 /// Work limits of each search that tests whether a subset of the calls can be linearized. They are small, because a
@@ -42,8 +42,8 @@ pub(super) fn minimise<M: Model>(
     ids: &[usize],
     blocked: usize,
 ) -> Counterexample {
-    let mut minimiser = Minimiser::new(model, history, ids);
-    if minimiser.trial(&BTreeSet::from([blocked])) == TrialResult::NotLinearizable {
+    let mut minimiser = HistoryMinimiser::new(model, history, ids);
+    if minimiser.trial(&BTreeSet::from([blocked])) == SubsetSearchResult::NotLinearizable {
         let (ids, is_minimal) = (vec![blocked], true);
         return Counterexample { ids, is_minimal };
     }
@@ -69,7 +69,7 @@ pub(super) fn find_impossible_response<M: Model>(
     history: &History<M>,
     ids: &[usize],
 ) -> Option<usize> {
-    let mut minimiser = Minimiser::new(model, history, ids);
+    let mut minimiser = HistoryMinimiser::new(model, history, ids);
     // Check each distinct call and response only once: a response that was possible earlier is also possible later.
     let mut seen = BTreeSet::new();
     for id in ids {
@@ -80,7 +80,7 @@ pub(super) fn find_impossible_response<M: Model>(
         if !seen.insert(model.tell(&call.call, Some(answer))) {
             continue;
         }
-        if minimiser.trial(&BTreeSet::from([*id])) == TrialResult::NotLinearizable {
+        if minimiser.trial(&BTreeSet::from([*id])) == SubsetSearchResult::NotLinearizable {
             return Some(*id);
         }
         if minimiser.steps_left == 0 {
@@ -92,22 +92,22 @@ pub(super) fn find_impossible_response<M: Model>(
 
 /// Result of testing whether a subset of the calls can be linearized.
 #[derive(PartialEq, Eq)]
-enum TrialResult {
+enum SubsetSearchResult {
     Linearizable,
     NotLinearizable,
     OverBudget,
 }
 
-struct Minimiser<'h, M: Model> {
+struct HistoryMinimiser<'h, M: Model> {
     model: &'h M,
     history: &'h History<M>,
     ids: &'h [usize],
     steps_left: u64,
 }
 
-impl<'h, M: Model> Minimiser<'h, M> {
-    fn new(model: &'h M, history: &'h History<M>, ids: &'h [usize]) -> Minimiser<'h, M> {
-        Minimiser {
+impl<'h, M: Model> HistoryMinimiser<'h, M> {
+    fn new(model: &'h M, history: &'h History<M>, ids: &'h [usize]) -> HistoryMinimiser<'h, M> {
+        HistoryMinimiser {
             model,
             history,
             ids,
@@ -124,7 +124,7 @@ impl<'h, M: Model> Minimiser<'h, M> {
                 .iter()
                 .copied()
                 .collect();
-            if self.trial(&last) == TrialResult::NotLinearizable {
+            if self.trial(&last) == SubsetSearchResult::NotLinearizable {
                 return last;
             }
             length *= 2;
@@ -140,8 +140,8 @@ impl<'h, M: Model> Minimiser<'h, M> {
             .filter(|id| *id == blocked || !self.is_read(*id))
             .collect();
         match self.trial(&written) {
-            TrialResult::NotLinearizable => written,
-            TrialResult::Linearizable | TrialResult::OverBudget => set,
+            SubsetSearchResult::NotLinearizable => written,
+            SubsetSearchResult::Linearizable | SubsetSearchResult::OverBudget => set,
         }
     }
 
@@ -162,9 +162,9 @@ impl<'h, M: Model> Minimiser<'h, M> {
                     .filter(|id| !chunk.contains(id))
                     .collect();
                 match self.trial(&smaller) {
-                    TrialResult::Linearizable => {}
-                    TrialResult::NotLinearizable => set = smaller,
-                    TrialResult::OverBudget => is_minimal = false,
+                    SubsetSearchResult::Linearizable => {}
+                    SubsetSearchResult::NotLinearizable => set = smaller,
+                    SubsetSearchResult::OverBudget => is_minimal = false,
                 }
             }
             if self.steps_left == 0 {
@@ -188,8 +188,9 @@ impl<'h, M: Model> Minimiser<'h, M> {
     }
 
     /// Searches for an order that explains the responses of the calls in `set`, treating all other outcomes as unknown.
-    fn trial(&mut self, set: &BTreeSet<usize>) -> TrialResult {
-        let part = Partition::new(self.model, self.history, self.ids, |id| set.contains(&id));
+    fn trial(&mut self, set: &BTreeSet<usize>) -> SubsetSearchResult {
+        let part =
+            HistoryPartition::new(self.model, self.history, self.ids, |id| set.contains(&id));
         let steps = TRIAL_BUDGET.steps.min(self.steps_left);
         let mut search = PartitionSearch::new(
             self.model,
@@ -204,9 +205,9 @@ impl<'h, M: Model> Minimiser<'h, M> {
         let cost = search.steps() + self.ids.len() as u64;
         self.steps_left = self.steps_left.saturating_sub(cost);
         match result {
-            PartitionResult::Linearizable => TrialResult::Linearizable,
-            PartitionResult::NotLinearizable { .. } => TrialResult::NotLinearizable,
-            PartitionResult::OverBudget => TrialResult::OverBudget,
+            PartitionSearchResult::Linearizable => SubsetSearchResult::Linearizable,
+            PartitionSearchResult::NotLinearizable { .. } => SubsetSearchResult::NotLinearizable,
+            PartitionSearchResult::OverBudget => SubsetSearchResult::OverBudget,
         }
     }
 }

@@ -27,8 +27,8 @@ pub use model::Model;
 use crate::verdict::{Verdict, VerdictKind};
 use explain::explain;
 use minimise::find_impossible_response;
-use partition::{Partition, group_by_part};
-use search::{PartitionResult, PartitionSearch};
+use partition::{HistoryPartition, group_by_part};
+use search::{PartitionSearch, PartitionSearchResult};
 
 /// Default work limits of [`check`]. They correspond to a few seconds and a few hundred megabytes per history.
 pub const BUDGET: Budget = Budget {
@@ -55,20 +55,20 @@ pub fn check<M: Model>(model: &M, history: &History<M>) -> Verdict {
 pub fn check_within<M: Model>(model: &M, history: &History<M>, budget: Budget) -> Verdict {
     let parts = partitions(model, history);
     match search_partitions(model, history, &parts, budget) {
-        CheckOutcome::Linearizable => Verdict::ok(),
-        CheckOutcome::ImpossibleResponse { ids, id } => {
-            let part = Partition::new(model, history, &ids, |other| other == id);
+        LinearizabilityOutcome::Linearizable => Verdict::ok(),
+        LinearizabilityOutcome::ImpossibleResponse { ids, id } => {
+            let part = HistoryPartition::new(model, history, &ids, |other| other == id);
             let blocked = ids.iter().position(|other| *other == id);
             explain(model, history, &part, blocked.unwrap_or_default(), budget)
         }
-        CheckOutcome::NotLinearizable { part, blocked } => {
+        LinearizabilityOutcome::NotLinearizable { part, blocked } => {
             explain(model, history, part, blocked, budget)
         }
-        CheckOutcome::NoResponses => {
+        LinearizabilityOutcome::NoResponses => {
             let sentence = "no call has a known outcome";
             undecided("history", sentence.to_owned())
         }
-        CheckOutcome::OverBudget(part) => {
+        LinearizabilityOutcome::OverBudget(part) => {
             let of_part = match model.part(part.calls[0].call) {
                 "" => String::new(),
                 part => format!(" to {}", part.escape_debug()),
@@ -85,50 +85,51 @@ pub fn check_within<M: Model>(model: &M, history: &History<M>, budget: Budget) -
 /// Checks a history and returns only the kind of the verdict. Explaining a violation can take longer than finding it.
 pub fn check_briefly<M: Model>(model: &M, history: &History<M>, budget: Budget) -> VerdictKind {
     match search_partitions(model, history, &partitions(model, history), budget) {
-        CheckOutcome::Linearizable => VerdictKind::Ok,
-        CheckOutcome::NotLinearizable { .. } | CheckOutcome::ImpossibleResponse { .. } => {
-            VerdictKind::Violation
+        LinearizabilityOutcome::Linearizable => VerdictKind::Ok,
+        LinearizabilityOutcome::NotLinearizable { .. }
+        | LinearizabilityOutcome::ImpossibleResponse { .. } => VerdictKind::Violation,
+        LinearizabilityOutcome::NoResponses | LinearizabilityOutcome::OverBudget(_) => {
+            VerdictKind::Undecided
         }
-        CheckOutcome::NoResponses | CheckOutcome::OverBudget(_) => VerdictKind::Undecided,
     }
 }
 
 /// Combined result of searching all partitions of a history.
-enum CheckOutcome<'p, 'h, M: Model> {
+enum LinearizabilityOutcome<'p, 'h, M: Model> {
     /// Every partition of the history can be linearized.
     Linearizable,
     /// The partition `part` cannot be linearized, because its call `blocked` fits nowhere in the order.
     NotLinearizable {
-        part: &'p Partition<'h, M>,
+        part: &'p HistoryPartition<'h, M>,
         blocked: usize,
     },
     /// The calls `ids` cannot be linearized, because call `id` returned a response that is impossible whatever the
     /// other calls returned, such as a value that was never written.
     ImpossibleResponse { ids: Vec<usize>, id: usize },
     /// The search hit its work limit before it could tell whether this partition is linearizable.
-    OverBudget(&'p Partition<'h, M>),
+    OverBudget(&'p HistoryPartition<'h, M>),
     /// No call has a known outcome.
     NoResponses,
 }
 
-fn partitions<'h, M: Model>(model: &M, history: &'h History<M>) -> Vec<Partition<'h, M>> {
+fn partitions<'h, M: Model>(model: &M, history: &'h History<M>) -> Vec<HistoryPartition<'h, M>> {
     let parts = group_by_part(model, history).into_iter();
     parts
-        .map(|ids| Partition::new(model, history, &ids, |_| true))
+        .map(|ids| HistoryPartition::new(model, history, &ids, |_| true))
         .collect()
 }
 
 fn search_partitions<'p, 'h, M: Model>(
     model: &M,
     history: &'h History<M>,
-    parts: &'p [Partition<'h, M>],
+    parts: &'p [HistoryPartition<'h, M>],
     budget: Budget,
-) -> CheckOutcome<'p, 'h, M> {
+) -> LinearizabilityOutcome<'p, 'h, M> {
     if parts.iter().all(|part| part.events.is_empty()) {
-        return CheckOutcome::NoResponses;
+        return LinearizabilityOutcome::NoResponses;
     }
     let mut steps_left = budget.steps;
-    let mut undecided_parts: Vec<&Partition<'h, M>> = parts.iter().collect();
+    let mut undecided_parts: Vec<&HistoryPartition<'h, M>> = parts.iter().collect();
     let mut step_limit = FIRST_ROUND_STEPS;
     while !undecided_parts.is_empty() && steps_left > 0 {
         let mut hard = Vec::new();
@@ -138,11 +139,11 @@ fn search_partitions<'p, 'h, M: Model>(
             let result = search.run();
             steps_left = steps_left.saturating_sub(search.steps());
             match result {
-                PartitionResult::Linearizable => {}
-                PartitionResult::NotLinearizable { blocked } => {
-                    return CheckOutcome::NotLinearizable { part, blocked };
+                PartitionSearchResult::Linearizable => {}
+                PartitionSearchResult::NotLinearizable { blocked } => {
+                    return LinearizabilityOutcome::NotLinearizable { part, blocked };
                 }
-                PartitionResult::OverBudget => hard.push(part),
+                PartitionSearchResult::OverBudget => hard.push(part),
             }
         }
         undecided_parts = hard;
@@ -153,13 +154,13 @@ fn search_partitions<'p, 'h, M: Model>(
     for part in &undecided_parts {
         let ids: Vec<usize> = part.calls.iter().map(|entry| entry.id).collect();
         if let Some(id) = find_impossible_response(model, history, &ids) {
-            return CheckOutcome::ImpossibleResponse { ids, id };
+            return LinearizabilityOutcome::ImpossibleResponse { ids, id };
         }
     }
     undecided_parts
         .first()
-        .map_or(CheckOutcome::Linearizable, |part| {
-            CheckOutcome::OverBudget(part)
+        .map_or(LinearizabilityOutcome::Linearizable, |part| {
+            LinearizabilityOutcome::OverBudget(part)
         })
 }
 

@@ -8,7 +8,7 @@ use super::model::Model;
 use std::collections::BTreeMap;
 
 /// The calls to one independent part of the system, such as a key.
-pub(super) struct Partition<'h, M: Model> {
+pub(super) struct HistoryPartition<'h, M: Model> {
     /// All calls, in the order in which they were sent.
     pub(super) calls: Vec<PartitionCall<'h, M>>,
     /// Invocation and response events of the calls with a known outcome, in real-time order.
@@ -43,7 +43,7 @@ pub(super) struct PartitionCall<'h, M: Model> {
     pub(super) bit: usize,
     /// For a call with an unknown outcome, the index of an earlier identical call with an unknown outcome, if any. The
     /// search linearizes such identical calls only in the order in which they were sent.
-    pub(super) twin: Option<usize>,
+    pub(super) identical_earlier: Option<usize>,
 }
 
 /// The invocation of, or the response to, a call with a known outcome.
@@ -75,7 +75,7 @@ pub(super) fn group_by_part<M: Model>(model: &M, history: &History<M>) -> Vec<Ve
     parts
 }
 
-impl<'h, M: Model> Partition<'h, M> {
+impl<'h, M: Model> HistoryPartition<'h, M> {
     /// Builds a partition from the calls `ids` of a history. A call for which `keep_response` is false is treated as having an
     /// unknown outcome.
     pub(super) fn new(
@@ -83,8 +83,8 @@ impl<'h, M: Model> Partition<'h, M> {
         history: &'h History<M>,
         ids: &[usize],
         keep_response: impl Fn(usize) -> bool,
-    ) -> Partition<'h, M> {
-        let mut part = Partition {
+    ) -> HistoryPartition<'h, M> {
+        let mut part = HistoryPartition {
             calls: Vec::with_capacity(ids.len()),
             events: Vec::with_capacity(2 * ids.len()),
             optional: Vec::new(),
@@ -111,7 +111,7 @@ impl<'h, M: Model> Partition<'h, M> {
                 is_write: model.is_write(&recorded.call),
                 sent: recorded.sent,
                 bit: 0,
-                twin: None,
+                identical_earlier: None,
             });
         }
         events.sort_unstable();
@@ -132,7 +132,7 @@ impl<'h, M: Model> Partition<'h, M> {
             let sent = part.calls[call].sent;
             part.calls[call].sent = events.partition_point(|(event, ..)| *event < sent);
             if part.calls[call].answer.is_none() && !part.calls[call].is_read {
-                part.calls[call].twin = part.twin_of(call);
+                part.calls[call].identical_earlier = part.find_identical_earlier(call);
                 part.calls[call].bit = part.optional.len();
                 part.optional.push(call);
                 if part.calls[call].is_write {
@@ -147,9 +147,9 @@ impl<'h, M: Model> Partition<'h, M> {
     }
 
     /// Returns the most recently added call with an unknown outcome whose request is identical to that of `call`.
-    fn twin_of(&self, call: usize) -> Option<usize> {
+    fn find_identical_earlier(&self, call: usize) -> Option<usize> {
         let wanted = self.calls[call].call;
-        let earlier = self.optional.iter().rev().take(TWINS_MAX);
+        let earlier = self.optional.iter().rev().take(IDENTICAL_SCAN_MAX);
         earlier
             .copied()
             .find(|other| self.calls[*other].call == wanted)
@@ -158,4 +158,4 @@ impl<'h, M: Model> Partition<'h, M> {
 
 /// Maximum number of earlier calls with an unknown outcome that are scanned for an identical request. Overlooking one
 /// slows the search down, but cannot change a verdict.
-const TWINS_MAX: usize = 1_000;
+const IDENTICAL_SCAN_MAX: usize = 1_000;

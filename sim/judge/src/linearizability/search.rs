@@ -17,7 +17,7 @@
 use super::budget::Budget;
 use super::list::IndexList;
 use super::model::Model;
-use super::partition::{CallEvent, Partition, PartitionCall};
+use super::partition::{CallEvent, HistoryPartition, PartitionCall};
 use crate::random::Rng;
 use std::collections::BTreeMap;
 use std::collections::btree_map;
@@ -26,7 +26,7 @@ use xxhash_rust::xxh3::Xxh3;
 
 /// Result of searching for a linearization of one partition of a history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum PartitionResult {
+pub(super) enum PartitionSearchResult {
     /// The calls have an order that explains every response.
     Linearizable,
     /// No valid order exists. All calls that returned before the call `blocked` can be linearized, but `blocked` fits
@@ -52,18 +52,18 @@ const WORDS_PER_STATE: usize = 8;
 pub(super) const REJECTING_STATES_MAX: usize = 4;
 
 /// A frame on the stack of the backtracking search: a state from which several calls can be tried next.
-struct ChoicePoint<S> {
+struct BacktrackFrame<S> {
     state: S,
     /// Length of the linearization when the search reached this point.
     length: usize,
-    cursor: CandidateCursor,
+    cursor: NextCallCursor,
     /// Whether the last call in the linearization has an unknown outcome and led directly to this point.
     follows_optional: bool,
 }
 
 /// Position from which the search continues to look for the next call to try in one stack frame.
 #[derive(Clone, Copy)]
-enum CandidateCursor {
+enum NextCallCursor {
     /// Continue at this index in the events of the calls with a known outcome.
     Required(usize),
     /// Continue among the calls with an unknown outcome. The first value is an index into their list. The second value
@@ -74,7 +74,7 @@ enum CandidateCursor {
 /// State of the search for a linearization of one partition of a history.
 pub(super) struct PartitionSearch<'p, 'h, M: Model> {
     model: &'p M,
-    part: &'p Partition<'h, M>,
+    part: &'p HistoryPartition<'h, M>,
     /// Invocation and response events of the calls that have a known outcome and are not yet in the linearization.
     waiting: IndexList,
     /// The linearization so far, as indices of calls.
@@ -101,7 +101,7 @@ pub(super) struct PartitionSearch<'p, 'h, M: Model> {
 
 impl<'p, 'h, M: Model> PartitionSearch<'p, 'h, M> {
     /// Creates a search without running it.
-    pub(super) fn new(model: &'p M, part: &'p Partition<'h, M>, budget: Budget) -> Self {
+    pub(super) fn new(model: &'p M, part: &'p HistoryPartition<'h, M>, budget: Budget) -> Self {
         let moments: Vec<usize> = (0..part.events.len()).collect();
         let mut rng = Rng(part.calls.len() as u64);
         let hash = |_| (u128::from(rng.next_u64()) << 64) | u128::from(rng.next_u64());
@@ -141,29 +141,29 @@ impl<'p, 'h, M: Model> PartitionSearch<'p, 'h, M> {
     }
 
     /// Runs the search until it has a result or exhausts its budget.
-    pub(super) fn run(&mut self) -> PartitionResult {
-        let mut frames: Vec<ChoicePoint<M::State>> = Vec::new();
+    pub(super) fn run(&mut self) -> PartitionSearchResult {
+        let mut frames: Vec<BacktrackFrame<M::State>> = Vec::new();
         let (mut state, mut is_idle) = (self.model.begin(), false);
         let mut is_viable = self.place_valid_reads(&state);
         loop {
             let Some(first) = self.waiting.first() else {
-                return PartitionResult::Linearizable;
+                return PartitionSearchResult::Linearizable;
             };
             if is_viable && self.visit(&state) {
-                frames.push(ChoicePoint {
+                frames.push(BacktrackFrame {
                     state,
                     length: self.order.len(),
-                    cursor: CandidateCursor::Required(first),
+                    cursor: NextCallCursor::Required(first),
                     follows_optional: is_idle,
                 });
             }
             loop {
                 if self.steps > self.budget.steps || self.visited_size > self.budget.states {
-                    return PartitionResult::OverBudget;
+                    return PartitionSearchResult::OverBudget;
                 }
                 let Some((frame, path)) = frames.split_last_mut() else {
                     let blocked = self.part.events[self.furthest].call;
-                    return PartitionResult::NotLinearizable { blocked };
+                    return PartitionSearchResult::NotLinearizable { blocked };
                 };
                 self.backtrack_to(frame.length);
                 let before = path.last().filter(|_| frame.follows_optional);
@@ -187,23 +187,23 @@ impl<'p, 'h, M: Model> PartitionSearch<'p, 'h, M> {
     /// if the only call between the two frames has an unknown outcome, and `None` otherwise.
     fn next_move(
         &mut self,
-        frame: &mut ChoicePoint<M::State>,
-        before: Option<&ChoicePoint<M::State>>,
+        frame: &mut BacktrackFrame<M::State>,
+        before: Option<&BacktrackFrame<M::State>>,
     ) -> Option<(usize, M::State)> {
         loop {
             let call = match frame.cursor {
-                CandidateCursor::Required(at) => {
+                NextCallCursor::Required(at) => {
                     let event = self.part.events[at];
                     let after = self.waiting.after(at).filter(|_| !event.is_end);
                     frame.cursor =
-                        after.map_or(CandidateCursor::Optional(0, at), CandidateCursor::Required);
+                        after.map_or(NextCallCursor::Optional(0, at), NextCallCursor::Required);
                     let is_write = self.part.calls[event.call].is_write;
                     if event.is_end || (is_write && before.is_some()) {
                         continue;
                     }
                     event.call
                 }
-                CandidateCursor::Optional(index, deadline) => {
+                NextCallCursor::Optional(index, deadline) => {
                     // A write directly after an optional call that no read has observed makes that call unnecessary.
                     let optional = match before {
                         Some(_) => &self.part.dependent,
@@ -213,7 +213,7 @@ impl<'p, 'h, M: Model> PartitionSearch<'p, 'h, M> {
                     if self.part.calls[call].sent > deadline {
                         return None;
                     }
-                    frame.cursor = CandidateCursor::Optional(index + 1, deadline);
+                    frame.cursor = NextCallCursor::Optional(index + 1, deadline);
                     if !self.is_eligible(call) {
                         self.steps += 1;
                         continue;
@@ -224,7 +224,7 @@ impl<'p, 'h, M: Model> PartitionSearch<'p, 'h, M> {
             let Some(after) = self.step(&frame.state, call) else {
                 continue;
             };
-            let reaches_same_state = |before: &ChoicePoint<M::State>| {
+            let reaches_same_state = |before: &BacktrackFrame<M::State>| {
                 self.model_step(&before.state, call).as_ref() == Some(&after)
             };
             let is_needed = self.part.calls[call].answer.is_some() || after != frame.state;
@@ -241,7 +241,7 @@ impl<'p, 'h, M: Model> PartitionSearch<'p, 'h, M> {
             let bit = self.part.calls[call].bit;
             self.placed_optional[bit / 64] & (1 << (bit % 64)) != 0
         };
-        !is_used(call) && self.part.calls[call].twin.is_none_or(is_used)
+        !is_used(call) && self.part.calls[call].identical_earlier.is_none_or(is_used)
     }
 
     fn step(&mut self, state: &M::State, call: usize) -> Option<M::State> {

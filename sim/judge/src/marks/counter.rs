@@ -2,7 +2,7 @@
 
 use super::mark::Mark;
 use crate::clocks::MemberClocks;
-use crate::model::{Accounts, Refusal};
+use crate::model::{AuthAccounts, Refusal};
 use crate::record::{Applied, Event, Header, LeaseNote, Op, Outcome, Signed, What};
 use crate::text::Text;
 use std::collections::{BTreeMap, BTreeSet};
@@ -23,7 +23,7 @@ struct TrackedCall<'h> {
     down: BTreeSet<u64>,
     /// Log index of the login that issued the call's token, if the member handling the call had not applied that index
     /// when the call was sent.
-    awaited: Option<u64>,
+    unapplied_login_index: Option<u64>,
     /// Whether the call's user has been deleted since the call was sent.
     is_user_deleted: bool,
 }
@@ -61,11 +61,11 @@ pub(super) struct CoverageCounter<'h> {
     logins: BTreeMap<u64, u64>,
     /// User of each valid token, by the log index of the login that issued the token.
     tokens: BTreeMap<u64, &'h Text>,
-    accounts: Accounts,
+    accounts: AuthAccounts,
     /// Highest index that any member has applied.
-    newest: u64,
+    highest_applied: u64,
     /// Applied index of each member.
-    reached: BTreeMap<u64, u64>,
+    applied_indices: BTreeMap<u64, u64>,
     /// Time and log index of the last auth change that each member applied.
     last_auth_change: BTreeMap<u64, (u64, u64)>,
     /// Members that are powered off.
@@ -113,12 +113,13 @@ impl<'h> CoverageCounter<'h> {
             }
             What::Applied(applied) => self.on_applied(event.at_us, applied),
             What::Installed(installed) => {
-                self.reached.insert(installed.member, installed.index);
+                self.applied_indices
+                    .insert(installed.member, installed.index);
                 self.hit(Mark::SnapshotInstalled);
             }
             What::Started { member, index } => {
                 self.down.remove(member);
-                self.reached.insert(*member, *index);
+                self.applied_indices.insert(*member, *index);
             }
             What::Role {
                 leader: true,
@@ -145,7 +146,7 @@ impl<'h> CoverageCounter<'h> {
 
     fn invoke(&mut self, number: u64, member: u64, token: Option<u64>, op: &'h Op) {
         let index = token.and_then(|login| self.logins.get(&login).copied());
-        let reached = self.reached.get(&member).copied().unwrap_or(0);
+        let reached = self.applied_indices.get(&member).copied().unwrap_or(0);
         let call = TrackedCall {
             member,
             op,
@@ -153,7 +154,7 @@ impl<'h> CoverageCounter<'h> {
             is_open: true,
             elections: self.elections,
             down: self.down.clone(),
-            awaited: index.filter(|index| *index > reached),
+            unapplied_login_index: index.filter(|index| *index > reached),
             is_user_deleted: false,
         };
         self.calls.insert(number, call);
@@ -201,8 +202,10 @@ impl<'h> CoverageCounter<'h> {
             Outcome::Ok(_) => [None; 2],
             Outcome::Refused { .. } => [None; 2],
             Outcome::Unknown { code, message } => {
-                let reached = self.reached.get(&call.member).copied().unwrap_or(0);
-                let still_lagging = call.awaited.is_some_and(|index| index > reached);
+                let reached = self.applied_indices.get(&call.member).copied().unwrap_or(0);
+                let still_lagging = call
+                    .unapplied_login_index
+                    .is_some_and(|index| index > reached);
                 // Count only errors from the member itself, not a broken connection or a client timeout.
                 let is_from_member =
                     &**code == "Unavailable" && message.starts_with("etcdserver: ");
@@ -230,7 +233,7 @@ impl<'h> CoverageCounter<'h> {
         let is_other_member = issuer.is_some_and(|login| login.member != call.member);
         [
             is_other_member.then_some(Mark::TokenUsedOnOtherMember),
-            call.awaited.map(|_| Mark::TokenWaited),
+            call.unapplied_login_index.map(|_| Mark::TokenWaited),
         ]
     }
 
@@ -252,7 +255,7 @@ impl<'h> CoverageCounter<'h> {
 
     fn on_applied(&mut self, at_us: u64, applied: &'h Applied) {
         let Applied { member, index, .. } = *applied;
-        self.reached.insert(member, index);
+        self.applied_indices.insert(member, index);
         let call = self.requests.get(&applied.request_id).copied();
         let op = call
             .and_then(|call| self.calls.get(&call))
@@ -265,10 +268,10 @@ impl<'h> CoverageCounter<'h> {
             }
         }
         // Count an entry's effects once, when the first member applies it.
-        if index <= self.newest {
+        if index <= self.highest_applied {
             return;
         }
-        self.newest = index;
+        self.highest_applied = index;
         let has_user = !applied.user.is_empty();
         let was_looked_up_before = applied.header_auth_revision < applied.auth_revision;
         let is_checked = self.accounts.is_enabled() && op.is_some_and(Op::is_data);
@@ -374,7 +377,7 @@ impl<'h> CoverageCounter<'h> {
 
     /// Whether some user has at least [`WRITES_IN_FLIGHT`] writes in flight that the auth state `before` permitted and
     /// that the current auth state denies.
-    fn revokes_many_writes(&self, before: &Accounts) -> bool {
+    fn revokes_many_writes(&self, before: &AuthAccounts) -> bool {
         let mut revoked: BTreeMap<&Text, usize> = BTreeMap::new();
         for call in self.open_calls().filter(|call| is_write(call.op)) {
             if let Some(user) = call.token_user(&self.calls)

@@ -21,12 +21,14 @@ use crate::record::{History, What};
 use counter::CoverageCounter;
 use std::collections::BTreeMap;
 
+pub use crate::deprecated::marks_aliases::*;
+
 /// Number of times that a run reached each coverage point (a rare situation) or delay window (a point where the
 /// simulator can delay the server), by name. Names with a count of zero are included, so that a report can show them.
-pub type Marks = BTreeMap<String, u64>;
+pub type CoverageCounts = BTreeMap<String, u64>;
 
 /// Counts how often `history` reaches each coverage point. The result has an entry for every point.
-pub fn count(history: &History) -> Marks {
+pub fn count(history: &History) -> CoverageCounts {
     let mut counter = CoverageCounter::new(&history.header);
     let unhealed = history.events.iter();
     for event in unhealed.take_while(|event| event.what != What::Healed) {

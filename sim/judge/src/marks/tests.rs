@@ -2,7 +2,7 @@
 //!
 //! The file is long because there are many coverage points.
 
-use super::{Mark, Marks, count};
+use super::{CoverageCounts, Mark, count};
 use crate::model::Refusal;
 use crate::record::{
     Applied, Event, FORMAT_VERSION, Grant, GrantKind, Header, History, Installed, LeaseNote, Op,
@@ -19,7 +19,7 @@ struct CoverageScript {
     frozen: bool,
     /// Whether new log entries carry the user alice and an outdated auth revision, as if auth had changed after her
     /// token was looked up.
-    has_stale_stamp: bool,
+    has_stale_auth_revision: bool,
 }
 
 impl CoverageScript {
@@ -59,7 +59,7 @@ impl CoverageScript {
     }
 
     fn apply(&mut self, member: u64, index: u64, request_id: u64, decision: &str) {
-        let (user, auth_revision) = if self.has_stale_stamp {
+        let (user, auth_revision) = if self.has_stale_auth_revision {
             ("alice", 1)
         } else {
             ("", 0)
@@ -143,7 +143,7 @@ impl CoverageScript {
         script
     }
 
-    fn marks(self) -> Marks {
+    fn marks(self) -> CoverageCounts {
         count(&History {
             header: Header {
                 version: FORMAT_VERSION,
@@ -246,7 +246,7 @@ fn check(script: CoverageScript, expected: &[(Mark, u64)]) {
 }
 
 #[test]
-fn snapshot_is_counted_when_installed_and_not_when_sent() {
+fn coverage_counts_installed_snapshots_but_not_sent_ones() {
     let mut script = CoverageScript::default();
     script.push(What::SnapshotSent {
         member: 1,
@@ -266,7 +266,7 @@ fn snapshot_is_counted_when_installed_and_not_when_sent() {
 }
 
 #[test]
-fn each_login_retry_is_counted() {
+fn coverage_counts_each_login_retry() {
     let mut script = CoverageScript::with_auth();
     let call = script.send(1, None, login("alice"));
     script.commit(call, "again");
@@ -277,11 +277,11 @@ fn each_login_retry_is_counted() {
 }
 
 #[test]
-fn auth_change_in_flight_is_counted_only_for_accepted_key_calls() {
+fn coverage_counts_auth_changes_only_during_accepted_kv_calls() {
     let mut script = CoverageScript::with_auth();
     let alice = script.log_in(1, "alice");
     script.execute(1, Some(alice), put());
-    script.has_stale_stamp = true;
+    script.has_stale_auth_revision = true;
     // Neither an admin call nor a rejected put counts.
     script.execute(1, Some(alice), user_add("bob"));
     let call = script.send(1, Some(alice), put());
@@ -292,7 +292,7 @@ fn auth_change_in_flight_is_counted_only_for_accepted_key_calls() {
 }
 
 #[test]
-fn token_used_on_another_member_is_counted() {
+fn coverage_counts_tokens_used_on_another_member() {
     let mut script = CoverageScript::with_auth();
     let alice = script.log_in(1, "alice");
     script.execute(1, Some(alice), put());
@@ -303,7 +303,7 @@ fn token_used_on_another_member_is_counted() {
 }
 
 #[test]
-fn call_that_waits_for_its_login_entry_is_counted() {
+fn coverage_counts_calls_that_wait_for_a_member_to_apply_the_login() {
     let mut script = CoverageScript::with_auth();
     let alice = script.log_in(3, "alice");
     let call = script.send(3, Some(alice), get());
@@ -315,7 +315,7 @@ fn call_that_waits_for_its_login_entry_is_counted() {
 }
 
 #[test]
-fn token_wait_timeout_is_counted_only_for_a_lagging_members_error() {
+fn coverage_counts_token_wait_timeouts_only_on_lagging_members() {
     let mut script = CoverageScript::with_auth();
     let alice = script.log_in(3, "alice");
     let calls: Vec<u64> = (0..3).map(|_| script.send(3, Some(alice), get())).collect();
@@ -327,7 +327,7 @@ fn token_wait_timeout_is_counted_only_for_a_lagging_members_error() {
 }
 
 #[test]
-fn revocation_is_counted_with_at_least_eight_writes_in_flight() {
+fn coverage_counts_revocations_with_at_least_eight_writes_in_flight() {
     for (writes, count) in [(7, 0), (8, 1)] {
         let mut script = CoverageScript::with_auth();
         let alice = script.log_in(1, "alice");
@@ -343,7 +343,7 @@ fn revocation_is_counted_with_at_least_eight_writes_in_flight() {
 }
 
 #[test]
-fn revocation_after_completed_writes_is_not_counted() {
+fn coverage_ignores_revocations_after_all_writes_have_completed() {
     let mut script = CoverageScript::with_auth();
     let alice = script.log_in(1, "alice");
     for _ in 0..8 {
@@ -354,7 +354,7 @@ fn revocation_after_completed_writes_is_not_counted() {
 }
 
 #[test]
-fn disabling_auth_is_counted_only_while_tokens_are_live() {
+fn coverage_counts_auth_disable_only_while_valid_tokens_exist() {
     let mut script = CoverageScript::with_auth();
     script.log_in(1, "alice");
     script.execute(1, None, Op::AuthDisable {});
@@ -380,7 +380,7 @@ fn commit_internal(script: &mut CoverageScript, decision: &str, make: impl Fn(&m
 }
 
 #[test]
-fn expired_token_does_not_count_as_live() {
+fn coverage_ignores_auth_disable_after_all_tokens_have_expired() {
     let mut script = CoverageScript::with_auth();
     script.log_in(1, "alice");
     let login_index = script.index;
@@ -397,7 +397,7 @@ fn expired_token_does_not_count_as_live() {
 }
 
 #[test]
-fn automatic_compaction_is_counted_unless_it_is_rejected() {
+fn coverage_counts_automatic_compactions_unless_they_are_rejected() {
     let mut script = CoverageScript::default();
     script.execute(1, None, Op::Compact { revision: 1 });
     for decision in ["ok", "mvcc: required revision has been compacted"] {
@@ -423,7 +423,7 @@ fn expire_lease(script: &mut CoverageScript, renewed_index: u64, revision: i64) 
 }
 
 #[test]
-fn lease_expiry_is_counted_if_it_deletes_keys_or_loses_to_a_renewal() {
+fn coverage_counts_lease_expiries_that_delete_keys_or_race_a_renewal() {
     let granted = || {
         let mut script = CoverageScript::default();
         script.execute(1, None, Op::LeaseGrant { lease: 7, ttl: 5 });
@@ -443,7 +443,7 @@ fn lease_expiry_is_counted_if_it_deletes_keys_or_loses_to_a_renewal() {
 }
 
 #[test]
-fn watch_is_counted_only_if_its_member_cancels_it() {
+fn coverage_counts_a_watch_only_if_the_server_cancels_it() {
     let mut script = CoverageScript::with_auth();
     for ended in [Some("etcdserver: permission denied".into()), None] {
         let watch = Op::Watch {
@@ -467,7 +467,7 @@ fn watch_is_counted_only_if_its_member_cancels_it() {
 }
 
 #[test]
-fn enabling_auth_is_counted_only_while_a_read_is_in_flight() {
+fn coverage_counts_auth_enable_only_while_a_read_is_in_flight() {
     let mut script = CoverageScript::with_auth();
     script.execute(1, None, Op::AuthDisable {});
     // A login is not a read, and AuthEnable has no effect while auth is already enabled.
@@ -481,7 +481,7 @@ fn enabling_auth_is_counted_only_while_a_read_is_in_flight() {
 }
 
 #[test]
-fn login_that_spans_a_leader_change_is_counted() {
+fn coverage_counts_logins_in_flight_during_a_leader_change() {
     let mut script = CoverageScript::with_auth();
     script.elect(1);
     script.log_in(1, "alice");
@@ -493,7 +493,7 @@ fn login_that_spans_a_leader_change_is_counted() {
 }
 
 #[test]
-fn two_auth_changes_applied_at_the_same_time_are_counted() {
+fn coverage_counts_two_auth_changes_applied_at_the_same_time() {
     let mut script = CoverageScript::with_auth();
     let calls = [
         script.send(1, None, user_add("bob")),
@@ -518,7 +518,7 @@ fn two_auth_changes_applied_at_the_same_time_are_counted() {
 }
 
 #[test]
-fn admin_recreated_while_its_call_is_in_flight_is_counted() {
+fn coverage_counts_an_admin_user_recreated_during_its_own_call() {
     let mut script = CoverageScript::with_auth();
     let alice = script.log_in(1, "alice");
     let before = script.send(1, Some(alice), user_add("x"));
@@ -533,7 +533,7 @@ fn admin_recreated_while_its_call_is_in_flight_is_counted() {
 }
 
 #[test]
-fn login_is_counted_while_a_minority_of_members_is_down() {
+fn coverage_counts_logins_while_a_minority_of_members_is_down() {
     let mut script = CoverageScript::with_auth();
     script.fault("kill n3");
     script.log_in(1, "alice");
@@ -553,7 +553,7 @@ fn login_is_counted_while_a_minority_of_members_is_down() {
 }
 
 #[test]
-fn disk_faults_and_log_truncations_are_counted() {
+fn coverage_counts_disk_faults_and_log_truncations() {
     let mut script = CoverageScript::with_auth();
     script.fault("power of n1 failed between two commits");
     script.fault("power of n1 failed inside a commit");
@@ -572,7 +572,7 @@ fn disk_faults_and_log_truncations_are_counted() {
 }
 
 #[test]
-fn events_after_the_faults_are_healed_are_not_counted() {
+fn coverage_ignores_events_after_the_faults_are_healed() {
     let mut script = CoverageScript::with_auth();
     script.push(What::Healed);
     let call = script.send(1, None, login("alice"));
@@ -581,7 +581,7 @@ fn events_after_the_faults_are_healed_are_not_counted() {
 }
 
 #[test]
-fn expired_and_stale_jwt_rejections_are_counted() {
+fn coverage_counts_rejections_of_expired_and_stale_jwts() {
     let signed = |script: &mut CoverageScript, expires_us| {
         let call = script.log_in(1, "alice");
         script.push(What::Signed(Box::new(Signed {
@@ -606,7 +606,7 @@ fn expired_and_stale_jwt_rejections_are_counted() {
 }
 
 #[test]
-fn verify_only_member_that_becomes_leader_is_counted() {
+fn coverage_counts_a_leader_that_cannot_sign_jwts() {
     let mut script = CoverageScript::default();
     (1..3).for_each(|member| script.elect(member));
     let header = Header {

@@ -3,7 +3,7 @@
 
 use super::fingerprint::FingerprintHasher;
 use super::refusal::Refusal;
-use super::span::{Span, is_covered, may_be_granted};
+use super::span::{KeyRange, is_covered, may_be_granted};
 use crate::record::{Grant, GrantKind, Op};
 use crate::text::Text;
 use imbl::OrdMap;
@@ -26,7 +26,7 @@ pub(crate) struct UserAccount {
 /// The reference model's auth state except for tokens: users, roles, the auth revision and whether auth is enabled.
 /// Clones share their data, so cloning is cheap.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Accounts {
+pub(crate) struct AuthAccounts {
     enabled: bool,
     revision: u64,
     generation: u64,
@@ -37,9 +37,9 @@ pub(crate) struct Accounts {
     entries_hash: u128,
 }
 
-impl Default for Accounts {
+impl Default for AuthAccounts {
     fn default() -> Self {
-        Accounts {
+        AuthAccounts {
             enabled: false,
             revision: 1,
             generation: 0,
@@ -51,7 +51,7 @@ impl Default for Accounts {
     }
 }
 
-impl Accounts {
+impl AuthAccounts {
     /// Whether auth is enabled.
     pub(crate) fn is_enabled(&self) -> bool {
         self.enabled
@@ -122,7 +122,7 @@ impl Accounts {
     }
 
     /// Whether the user may write (if `to_write` is true) or read (otherwise) every key in the key range `span`.
-    pub(crate) fn allows(&self, name: &str, to_write: bool, span: &Span) -> bool {
+    pub(crate) fn allows(&self, name: &str, to_write: bool, span: &KeyRange) -> bool {
         let Some(user) = self.user(name) else {
             return false;
         };
@@ -259,7 +259,7 @@ impl Accounts {
         refuse_if(!self.roles.contains_key(name), Refusal::RoleNotFound)
     }
 
-    /// Applies an auth change that [`Accounts::check`] has accepted.
+    /// Applies an auth change that [`AuthAccounts::check`] has accepted.
     pub(crate) fn perform(&mut self, op: &Op) {
         match op {
             Op::AuthEnable {} if self.enabled => {}

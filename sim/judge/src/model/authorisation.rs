@@ -2,9 +2,9 @@
 //! credential, whether that credential is valid, whether a JWT's auth revision is current, and whether the user has
 //! permission.
 
-use super::accounts::Accounts;
+use super::accounts::AuthAccounts;
 use super::refusal::Refusal;
-use super::span::Span;
+use super::span::KeyRange;
 use super::{Caller, ReferenceModel};
 use crate::record::Op;
 
@@ -74,7 +74,7 @@ fn needs_identity_only(op: &Op) -> bool {
     matches!(op, Op::MemberList { .. } | Op::Alarms {} | Op::Status {})
 }
 
-impl Accounts {
+impl AuthAccounts {
     /// Whether `user` has the permission for `op` while auth is enabled.
     pub(crate) fn may(&self, user: &str, op: &Op) -> bool {
         match op {
@@ -89,7 +89,7 @@ impl Accounts {
             Op::UserGet { user: other } if other == user => self.user(user).is_some(),
             Op::RoleGet { role } if self.holds(user, role) => true,
             Op::Watch { key, range_end, .. } | Op::WatchWith { key, range_end, .. } => {
-                self.allows(user, false, &Span::new(key, range_end))
+                self.allows(user, false, &KeyRange::new(key, range_end))
             }
             _ if op.is_data() => self.may_touch(user, op),
             _ => self.is_admin(user),
@@ -99,8 +99,8 @@ impl Accounts {
     /// Whether `user` has permission for every key in the key-value call `op`. Both branches of a transaction are
     /// checked, because otherwise a denial would reveal which branch the compare conditions selected.
     fn may_touch(&self, user: &str, op: &Op) -> bool {
-        let may_read = |key: &str, end: &str| self.allows(user, false, &Span::new(key, end));
-        let may_write = |key: &str, end: &str| self.allows(user, true, &Span::new(key, end));
+        let may_read = |key: &str, end: &str| self.allows(user, false, &KeyRange::new(key, end));
+        let may_write = |key: &str, end: &str| self.allows(user, true, &KeyRange::new(key, end));
         match op {
             Op::Get { key, range_end, .. } | Op::GetWith { key, range_end, .. } => {
                 may_read(key, range_end)

@@ -72,7 +72,7 @@ mod tests {
     }
 
     #[test]
-    fn fingerprints_are_equal_exactly_for_equivalent_states() {
+    fn state_hashes_are_equal_exactly_for_equivalent_states() {
         let role = || Op::RoleAdd { role: "r".into() };
         let user = |password: &str| Op::UserAdd {
             user: "u".into(),
@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn changing_a_clone_does_not_affect_the_original() {
+    fn changing_a_cloned_model_does_not_affect_the_original() {
         let original = after(&[put("a", "1")]);
         let before = fingerprint(&original);
         let mut clone = original.clone();

@@ -369,7 +369,7 @@ mod tests {
     }
 
     #[test]
-    fn expiry_proposed_before_a_renewal_has_no_effect() {
+    fn lease_expiry_proposed_before_a_renewal_has_no_effect() {
         let mut keys = Keyspace::default();
         keys.perform_on_lease(1, &grant(7));
         keys.perform(&put_with("a", 7));

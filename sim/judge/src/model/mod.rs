@@ -18,12 +18,12 @@ mod tokens;
 mod transaction;
 mod watcher;
 
-pub(crate) use accounts::Accounts;
+pub(crate) use accounts::AuthAccounts;
 pub(crate) use fingerprint::FingerprintHasher;
 pub(crate) use keyspace::Keyspace;
 pub(crate) use passwords::PasswordHistory;
 pub use refusal::Refusal;
-pub use span::Span;
+pub use span::KeyRange;
 pub(crate) use tokens::{InvalidationCause, IssuedToken};
 pub(crate) use watcher::WatcherIdentity;
 
@@ -64,7 +64,7 @@ impl Caller {
 /// at any size.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ReferenceModel {
-    accounts: Accounts,
+    accounts: AuthAccounts,
     keys: Keyspace,
     passwords: PasswordHistory,
     tokens: TokenTable,
@@ -91,7 +91,7 @@ impl ReferenceModel {
     }
 
     /// Returns the auth state: the users, the roles and whether auth is enabled.
-    pub(crate) fn accounts(&self) -> &Accounts {
+    pub(crate) fn accounts(&self) -> &AuthAccounts {
         &self.accounts
     }
 
@@ -281,9 +281,11 @@ impl ReferenceModel {
                 self.passwords.record(index, op, &self.accounts);
                 match op {
                     Op::UserDelete { user } | Op::ChangePassword { user, .. } => {
-                        self.tokens.end_epoch(Some(user), index);
+                        self.tokens.invalidate_user_tokens(Some(user), index);
                     }
-                    Op::AuthDisable {} if was_enabled => self.tokens.end_epoch(None, index),
+                    Op::AuthDisable {} if was_enabled => {
+                        self.tokens.invalidate_user_tokens(None, index)
+                    }
                     _ => {}
                 }
                 Reply {

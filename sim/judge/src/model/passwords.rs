@@ -2,7 +2,7 @@
 //! against. It also records each user's credential epoch: the auth revision at which the user's earlier tokens were
 //! last invalidated.
 
-use super::accounts::Accounts;
+use super::accounts::AuthAccounts;
 use crate::record::Op;
 use crate::text::Text;
 use imbl::{OrdMap, Vector};
@@ -27,7 +27,7 @@ pub(crate) struct PasswordHistory {
 
 impl PasswordHistory {
     /// Records the effect of `op`, the entry at `index`. `accounts` is the state after that entry.
-    pub(super) fn record(&mut self, index: u64, op: &Op, accounts: &Accounts) {
+    pub(super) fn record(&mut self, index: u64, op: &Op, accounts: &AuthAccounts) {
         match op {
             Op::UserAdd { user, .. }
             | Op::UserDelete { user }
@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn epochs_with_returns_the_epochs_in_which_the_password_was_correct() {
+    fn history_lists_each_credential_epoch_in_which_a_password_was_correct() {
         let model = model();
         let epochs = |password, window| model.passwords().epochs_with("alice", password, window);
         assert_eq!(epochs("old", 0..=20), [2, 4, 6]);
@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn last_with_returns_the_index_before_the_password_change() {
+    fn password_is_last_valid_at_the_log_index_before_it_changes() {
         let model = model();
         let last = |password, window| model.passwords().last_with("alice", password, window);
         assert_eq!(last("old", 0..=6), Some(4));
@@ -167,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn disabling_auth_starts_a_new_epoch_with_the_same_password() {
+    fn disabling_auth_starts_a_new_credential_epoch_with_the_same_password() {
         let mut model = model();
         let root = |op: fn(Text) -> Op| op("root".into());
         let add = root(|user| Op::UserAdd {

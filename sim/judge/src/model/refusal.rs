@@ -201,7 +201,7 @@ mod tests {
     use super::Refusal;
 
     #[test]
-    fn every_error_is_parsed_from_its_text_and_its_grpc_message() {
+    fn every_etcd_error_is_parsed_with_and_without_its_prefix() {
         for refusal in Refusal::ALL {
             assert_eq!(Refusal::from_text(refusal.text()), Some(refusal));
             assert_eq!(

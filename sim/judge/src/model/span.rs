@@ -8,15 +8,15 @@ const OPEN_END: &str = "\0";
 
 /// A half-open range of keys, which may be unbounded above.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Span {
+pub struct KeyRange {
     first: Vec<u8>,
     /// Exclusive end of the range, or `None` if it is unbounded.
     end: Option<Vec<u8>>,
 }
 
-impl Span {
+impl KeyRange {
     /// Creates the key range that `key` and `range_end` denote in an etcd request or permission.
-    pub fn new(key: &str, range_end: &str) -> Span {
+    pub fn new(key: &str, range_end: &str) -> KeyRange {
         let first = key.as_bytes().to_vec();
         let end = match range_end {
             // The successor of a key is the key followed by a zero byte.
@@ -24,7 +24,7 @@ impl Span {
             OPEN_END => None,
             end => Some(end.as_bytes().to_vec()),
         };
-        Span { first, end }
+        KeyRange { first, end }
     }
 
     /// Whether the range can contain no key.
@@ -43,7 +43,7 @@ impl Span {
     }
 
     /// Whether the range contains every key of `other`.
-    pub fn covers(&self, other: &Span) -> bool {
+    pub fn covers(&self, other: &KeyRange) -> bool {
         let reaches = match (&self.end, &other.end) {
             (None, _) => true,
             (Some(_), None) => false,
@@ -53,8 +53,8 @@ impl Span {
     }
 
     /// Whether the two ranges overlap or are adjacent.
-    pub fn touches(&self, other: &Span) -> bool {
-        let reaches = |one: &Span, other: &Span| match &one.end {
+    pub fn touches(&self, other: &KeyRange) -> bool {
+        let reaches = |one: &KeyRange, other: &KeyRange| match &one.end {
             None => true,
             Some(end) => other.first <= *end,
         };
@@ -71,7 +71,7 @@ impl Span {
 
 /// Whether `key` and `range_end` form a key range on which a permission can be granted.
 pub(super) fn may_be_granted(key: &str, range_end: &str) -> bool {
-    !key.is_empty() && !Span::new(key, range_end).is_empty()
+    !key.is_empty() && !KeyRange::new(key, range_end).is_empty()
 }
 
 /// Whether the permissions `grants`, taken together, allow writing (if `to_write` is true) or reading (otherwise) every
@@ -79,20 +79,20 @@ pub(super) fn may_be_granted(key: &str, range_end: &str) -> bool {
 pub(super) fn is_covered<'a>(
     grants: impl Iterator<Item = &'a Grant>,
     to_write: bool,
-    span: &Span,
+    span: &KeyRange,
 ) -> bool {
     let unwanted = if to_write {
         GrantKind::Read
     } else {
         GrantKind::Write
     };
-    let mut pieces: Vec<Span> = grants
+    let mut pieces: Vec<KeyRange> = grants
         .filter(|grant| grant.kind != unwanted)
-        .map(|grant| Span::new(&grant.key, &grant.range_end))
+        .map(|grant| KeyRange::new(&grant.key, &grant.range_end))
         .collect();
     pieces.sort_by(|a, b| a.first.cmp(&b.first));
     // For an empty range, the permission on its start key decides.
-    let first_key = Span {
+    let first_key = KeyRange {
         first: span.first.clone(),
         end: Some([&span.first[..], &[0]].concat()),
     };
@@ -126,7 +126,7 @@ mod tests {
                 range_end: (*end).into(),
             })
             .collect();
-        let span = Span::new(requested.0, requested.1);
+        let span = KeyRange::new(requested.0, requested.1);
         assert_eq!(
             is_covered(grants.iter(), false, &span),
             expected,
@@ -139,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn grants_must_cover_every_key_of_the_requested_range() {
+    fn permissions_must_cover_every_key_of_the_requested_range() {
         check(&[("a", "")], ("a", ""), true);
         check(&[("a", "")], ("b", ""), false);
         check(&[("a", "")], ("a", "b"), false);
@@ -157,8 +157,8 @@ mod tests {
     }
 
     #[test]
-    fn adjacent_ranges_touch_and_enclosing_ranges_cover() {
-        let span = |(key, end)| Span::new(key, end);
+    fn key_ranges_detect_adjacency_overlap_and_containment() {
+        let span = |(key, end)| KeyRange::new(key, end);
         for (one, other, touch, cover) in [
             (("a", "c"), ("b", ""), true, true),
             (("a", "c"), ("c", ""), true, false),
@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn grant_needs_a_key_and_a_non_empty_range() {
+    fn permission_needs_a_key_and_a_non_empty_range() {
         assert!(may_be_granted("a", ""));
         assert!(may_be_granted("a", "\0"));
         assert!(may_be_granted("\0", "\0"));

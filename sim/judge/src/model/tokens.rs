@@ -124,7 +124,7 @@ impl TokenTable {
 
     /// Invalidates all live tokens of `user`, or of all users if `user` is `None`. `index` is the log index of the user
     /// deletion, password change or AuthDisable that causes this.
-    pub(super) fn end_epoch(&mut self, user: Option<&str>, index: u64) {
+    pub(super) fn invalidate_user_tokens(&mut self, user: Option<&str>, index: u64) {
         let of_user = |(name, _): &(&Text, _)| user.is_none_or(|user| user == name.as_str());
         let live = self.live.iter().filter(of_user);
         let ended: Vec<u64> = live
@@ -216,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn users_least_recently_refreshed_token_is_evicted() {
+    fn least_recently_refreshed_token_is_evicted_at_the_per_user_limit() {
         let mut model = model(2, 10);
         log_in(&mut model, 3, "alice");
         log_in(&mut model, 4, "bob");
@@ -231,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn older_login_is_evicted_among_tokens_refreshed_by_the_same_entry() {
+    fn older_token_is_evicted_first_if_two_were_refreshed_together() {
         let mut model = model(2, 10);
         log_in(&mut model, 3, "alice");
         log_in(&mut model, 4, "alice");
@@ -241,7 +241,7 @@ mod tests {
     }
 
     #[test]
-    fn full_table_admits_only_logins_that_evict_their_users_own_token() {
+    fn at_total_token_limit_login_succeeds_only_by_evicting_own_token() {
         let mut model = model(2, 3);
         for (index, user) in [(3, "alice"), (4, "alice"), (5, "bob")] {
             assert!(model.can_issue_token(user));
@@ -257,7 +257,7 @@ mod tests {
     }
 
     #[test]
-    fn expiry_takes_effect_only_with_the_current_refresh_count() {
+    fn token_expiry_with_an_outdated_refresh_count_is_ignored() {
         let mut model = model(9, 9);
         log_in(&mut model, 3, "alice");
         model.refresh(4, &note(3, 0));
@@ -271,7 +271,7 @@ mod tests {
     }
 
     #[test]
-    fn password_change_frees_the_users_token_slots() {
+    fn password_change_invalidates_tokens_and_makes_room_for_new_logins() {
         let mut model = model(9, 2);
         log_in(&mut model, 3, "alice");
         log_in(&mut model, 4, "bob");

@@ -16,9 +16,9 @@ pub(super) struct KeyspaceTxn<'a> {
 /// The branch (success or failure) that a transaction takes and, recursively, the branches that its nested transactions
 /// take. `inner` has one element per operation of the branch, and is empty for an operation that is not a transaction.
 #[derive(Default)]
-struct BranchPath {
+struct TxnBranchPath {
     succeeded: bool,
-    inner: Vec<BranchPath>,
+    inner: Vec<TxnBranchPath>,
 }
 
 impl Keyspace {
@@ -65,19 +65,19 @@ impl Keyspace {
         }
     }
 
-    fn path(&self, op: &Op) -> BranchPath {
+    fn path(&self, op: &Op) -> TxnBranchPath {
         let Op::Txn {
             compare,
             success,
             failure,
         } = op
         else {
-            return BranchPath::default();
+            return TxnBranchPath::default();
         };
         let succeeded = self.holds(compare);
         let branch = if succeeded { success } else { failure };
         let inner = branch.iter().map(|op| self.path(op)).collect();
-        BranchPath { succeeded, inner }
+        TxnBranchPath { succeeded, inner }
     }
 }
 
@@ -96,7 +96,7 @@ impl KeyspaceTxn<'_> {
         self.run_on_path(op, &path)
     }
 
-    fn run_on_path(&mut self, op: &Op, path: &BranchPath) -> Reply {
+    fn run_on_path(&mut self, op: &Op, path: &TxnBranchPath) -> Reply {
         match op {
             Op::Get { .. } | Op::GetWith { .. } => self.keys.get(op),
             Op::Put {

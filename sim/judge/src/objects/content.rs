@@ -148,7 +148,7 @@ impl fmt::Display for Content {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 struct RollingHash {
     /// Hash value for each of the two polynomial bases.
-    rest: [u64; 2],
+    values: [u64; 2],
     /// Each of the two polynomial bases, raised to the string's length. When this string is appended to another, the
     /// other string's hash is multiplied by this factor.
     shift: [u64; 2],
@@ -162,7 +162,7 @@ const BASES: [u64; 2] = [0x0d6e_8feb_8665_9fd9, 0x1a2b_f58b_3c6e_f373];
 impl Default for RollingHash {
     fn default() -> Self {
         RollingHash {
-            rest: [0; 2],
+            values: [0; 2],
             shift: [1; 2],
         }
     }
@@ -171,7 +171,7 @@ impl Default for RollingHash {
 impl RollingHash {
     fn of(bytes: &[u8]) -> RollingHash {
         let of_byte = |byte: &u8| RollingHash {
-            rest: [u64::from(*byte) + 1; 2],
+            values: [u64::from(*byte) + 1; 2],
             shift: BASES,
         };
         let all = bytes.iter().map(of_byte);
@@ -180,12 +180,12 @@ impl RollingHash {
 
     fn followed_by(self, more: RollingHash) -> RollingHash {
         let rest = |lane: usize| {
-            let moved = mul_mod(self.rest[lane], more.shift[lane]) + more.rest[lane];
+            let moved = mul_mod(self.values[lane], more.shift[lane]) + more.values[lane];
             if moved >= PRIME { moved - PRIME } else { moved }
         };
         let shift = |lane: usize| mul_mod(self.shift[lane], more.shift[lane]);
         RollingHash {
-            rest: [rest(0), rest(1)],
+            values: [rest(0), rest(1)],
             shift: [shift(0), shift(1)],
         }
     }
@@ -206,7 +206,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn equality_does_not_depend_on_how_content_was_appended() {
+    fn equal_strings_compare_equal_however_they_were_appended() {
         let concatenate = |pieces: &[&str]| {
             let pieces = pieces.iter().map(|piece| Content::from(*piece));
             pieces.fold(Content::default(), |all, piece| all.followed_by(&piece))
@@ -220,7 +220,7 @@ mod tests {
     }
 
     #[test]
-    fn dropping_a_million_pieces_does_not_overflow_the_stack() {
+    fn dropping_a_string_of_a_million_appends_does_not_overflow_the_stack() {
         let more = Content::from("a");
         let long = (0..1_000_000).fold(Content::default(), |all, _| all.followed_by(&more));
         drop(long.clone());
@@ -228,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn begins_is_true_exactly_for_prefixes() {
+    fn prefix_check_accepts_all_prefixes_and_no_other_strings() {
         let begins = |pieces: [&str; 2], whole: &str| {
             let [one, two] = pieces.map(Content::from);
             one.followed_by(&two).begins(&Content::from(whole))
@@ -244,7 +244,7 @@ mod tests {
     }
 
     #[test]
-    fn display_shows_only_the_end_of_long_content() {
+    fn display_shows_only_the_end_of_a_long_string() {
         let long =
             Content::from("a").followed_by(&Content::from("bc".repeat(DISPLAY_CHARS_MAX).as_str()));
         let shown = long.to_string();

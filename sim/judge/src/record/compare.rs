@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 /// One comparison of a transaction.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(try_from = "Written", into = "Written")]
+#[serde(try_from = "SerialisedCompare", into = "SerialisedCompare")]
 pub struct Compare {
     /// Key whose latest version is compared, or the first key of a range.
     pub key: Text,
@@ -95,7 +95,7 @@ impl Compare {
 /// `less`, and that field's name is the comparison's operator.
 #[derive(Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Written {
+struct SerialisedCompare {
     key: Text,
     #[serde(default, skip_serializing_if = "Text::is_empty")]
     range_end: Text,
@@ -109,10 +109,10 @@ struct Written {
     less: Option<Operand>,
 }
 
-impl TryFrom<Written> for Compare {
+impl TryFrom<SerialisedCompare> for Compare {
     type Error = &'static str;
 
-    fn try_from(written: Written) -> Result<Compare, Self::Error> {
+    fn try_from(written: SerialisedCompare) -> Result<Compare, Self::Error> {
         let (relation, operand) = match (
             written.equals,
             written.differs,
@@ -138,11 +138,11 @@ impl TryFrom<Written> for Compare {
     }
 }
 
-impl From<Compare> for Written {
-    fn from(compare: Compare) -> Written {
+impl From<Compare> for SerialisedCompare {
+    fn from(compare: Compare) -> SerialisedCompare {
         let (relation, operand) = compare.terms();
         let operand_for = |field| (relation == field).then(|| operand.clone());
-        Written {
+        SerialisedCompare {
             key: compare.key.clone(),
             range_end: compare.range_end().into(),
             equals: operand_for(Relation::Equals),
@@ -158,7 +158,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn comparison_round_trips_through_json() {
+    fn txn_comparison_round_trips_through_json() {
         for text in [
             r#"{"key":"a","equals":{"version":1}}"#,
             r#"{"key":"a","range_end":"b","less":{"lease":7}}"#,
@@ -169,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn comparison_without_exactly_one_relation_is_rejected() {
+    fn txn_comparison_with_no_operator_or_several_is_rejected() {
         for text in [
             r#"{"key":"a"}"#,
             r#"{"key":"a","less":{"lease":7},"equals":{"lease":7}}"#,

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 /// A group of raft messages from one member to another that differ only in their send and arrival times.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(try_from = "Row", into = "Row")]
+#[serde(try_from = "SerialisedMessages", into = "SerialisedMessages")]
 pub struct Messages {
     /// Member that sent the messages.
     pub from: u64,
@@ -46,30 +46,30 @@ pub enum MessageEnd {
 /// first is the time since the previous message was sent. The second is the latency, or the reason why the message did
 /// not arrive.
 #[derive(Serialize, Deserialize)]
-struct Row(u64, u64, Text, u64, u64, u64, u64, Vec<DeliveryValue>);
+struct SerialisedMessages(u64, u64, Text, u64, u64, u64, u64, Vec<MessageTimeOrLoss>);
 
 #[derive(Serialize, Deserialize)]
 #[serde(untagged)]
-enum DeliveryValue {
+enum MessageTimeOrLoss {
     Time(u64),
     Reason(Text),
     Open,
 }
 
-impl From<Messages> for Row {
-    fn from(messages: Messages) -> Row {
+impl From<Messages> for SerialisedMessages {
+    fn from(messages: Messages) -> SerialisedMessages {
         let mut before = 0;
         let mut values = Vec::with_capacity(2 * messages.sent.len());
         for (sent, end) in messages.sent {
-            values.push(DeliveryValue::Time(sent.saturating_sub(before)));
+            values.push(MessageTimeOrLoss::Time(sent.saturating_sub(before)));
             values.push(match end {
-                MessageEnd::Arrived(at) => DeliveryValue::Time(at.saturating_sub(sent)),
-                MessageEnd::Lost(reason) => DeliveryValue::Reason(reason),
-                MessageEnd::Open => DeliveryValue::Open,
+                MessageEnd::Arrived(at) => MessageTimeOrLoss::Time(at.saturating_sub(sent)),
+                MessageEnd::Lost(reason) => MessageTimeOrLoss::Reason(reason),
+                MessageEnd::Open => MessageTimeOrLoss::Open,
             });
             before = sent;
         }
-        Row(
+        SerialisedMessages(
             messages.from,
             messages.to,
             messages.kind,
@@ -82,26 +82,26 @@ impl From<Messages> for Row {
     }
 }
 
-impl TryFrom<Row> for Messages {
+impl TryFrom<SerialisedMessages> for Messages {
     type Error = &'static str;
 
-    fn try_from(row: Row) -> Result<Messages, &'static str> {
-        const TOO_LATE: &str = "a message time is out of range";
-        let Row(from, to, kind, term, index, entries, commit, values) = row;
+    fn try_from(row: SerialisedMessages) -> Result<Messages, &'static str> {
+        const TIME_OUT_OF_RANGE: &str = "a message time is out of range";
+        let SerialisedMessages(from, to, kind, term, index, entries, commit, values) = row;
         let mut sent = Vec::with_capacity(values.len() / 2);
         let mut at: u64 = 0;
         let mut values = values.into_iter();
         while let Some(after) = values.next() {
-            let (DeliveryValue::Time(after), Some(end)) = (after, values.next()) else {
+            let (MessageTimeOrLoss::Time(after), Some(end)) = (after, values.next()) else {
                 return Err("each message needs two values, and the first must be a time");
             };
-            at = at.checked_add(after).ok_or(TOO_LATE)?;
+            at = at.checked_add(after).ok_or(TIME_OUT_OF_RANGE)?;
             let end = match end {
-                DeliveryValue::Time(took) => {
-                    MessageEnd::Arrived(at.checked_add(took).ok_or(TOO_LATE)?)
+                MessageTimeOrLoss::Time(took) => {
+                    MessageEnd::Arrived(at.checked_add(took).ok_or(TIME_OUT_OF_RANGE)?)
                 }
-                DeliveryValue::Reason(reason) => MessageEnd::Lost(reason),
-                DeliveryValue::Open => MessageEnd::Open,
+                MessageTimeOrLoss::Reason(reason) => MessageEnd::Lost(reason),
+                MessageTimeOrLoss::Open => MessageEnd::Open,
             };
             sent.push((at, end));
         }

@@ -49,7 +49,7 @@ pub(super) struct ObservedCall<'h> {
     pub(super) token_is_used: bool,
     /// Whether this serializable read is included in the linearization search. Normally, such reads are left out and
     /// checked afterwards.
-    pub(super) is_placed_read: bool,
+    pub(super) is_read_in_search: bool,
 }
 
 /// A call that the search cannot check, and the reason.
@@ -110,7 +110,7 @@ pub(super) fn read(history: &History) -> Result<Vec<ObservedCall<'_>>, Unsupport
                     result: CallResult::Unknown,
                     token_may_have_expired: false,
                     token_is_used: false,
-                    is_placed_read: false,
+                    is_read_in_search: false,
                 });
             }
             What::Certified { client, .. } => {
@@ -275,7 +275,7 @@ impl ObservedCall<'_> {
     /// Returns whether the call is a read of a member's possibly stale local state that is left out of the
     /// linearization search.
     pub(super) fn is_local(&self) -> bool {
-        self.op.is_local() && !self.is_placed_read
+        self.op.is_local() && !self.is_read_in_search
     }
 
     /// Returns whether the call has a response that reveals something about the state.
@@ -287,7 +287,7 @@ impl ObservedCall<'_> {
     /// For a serializable read in the search it is 0, because such a read may return any state since the start of the
     /// run.
     pub(super) fn earliest(&self) -> usize {
-        if self.is_placed_read { 0 } else { self.sent }
+        if self.is_read_in_search { 0 } else { self.sent }
     }
 
     /// Returns whether this call's member answered `other` before this call was sent. If so, this call must see a state

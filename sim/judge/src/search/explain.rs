@@ -2,11 +2,11 @@
 //! order of them, and the reason why the next call cannot follow. [`minimise`](super::minimise) selects the calls.
 
 use super::calls::{CallResult, NEVER, ObservedCall};
-use super::minimise::{self, MinimisedSet, Refutation, SetMinimiser};
+use super::minimise::{self, CounterexampleMinimiser, MinimisedCounterexample, NoOrderReason};
 use super::order::{OrderResult, OrderSearch};
-use super::problem::{Contradiction, OrderConstraints, OrderProblem};
+use super::problem::{OrderConstraints, OrderSearchInput, ResponseContradiction};
 use super::solve::NoOrderProof;
-use super::state::{SearchScope, SearchState, StepResult};
+use super::state::{CallStepResult, SearchScope, SearchState};
 use crate::linearizability::Budget;
 use crate::model::Refusal;
 use crate::record::{Op, TokenRules};
@@ -15,7 +15,7 @@ use std::collections::BTreeSet;
 
 /// Explanation of why no order of the calls explains the responses.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Explanation {
+pub struct NoOrderExplanation {
     /// Id of the violated property: `LIN` for linearizability in general, or a more specific id such as `P2` if the
     /// calls show which rule was broken.
     pub property: &'static str,
@@ -50,21 +50,21 @@ pub(super) fn explain<'h>(
     rules: TokenRules,
     proof: &NoOrderProof<'h>,
     budget: Budget,
-) -> Explanation {
+) -> NoOrderExplanation {
     let part = match proof {
         NoOrderProof::Whole => minimise::find_slice_without_order(calls, budget),
         _ => None,
     };
     let proof = part.as_ref().unwrap_or(proof);
-    let minimised = SetMinimiser::new(calls, rules, proof, budget).run();
+    let minimised = CounterexampleMinimiser::new(calls, rules, proof, budget).run();
     let (property, sentence, reason) = match &minimised.refutation {
-        Refutation::Contradiction(contradiction) => diagnose_contradiction(calls, contradiction),
-        Refutation::Search { deepest } => diagnose_failed_search(calls, &minimised, deepest),
-        Refutation::Proved => ("LIN", GENERIC_EXPLANATION.to_owned(), Vec::new()),
+        NoOrderReason::Contradiction(contradiction) => diagnose_contradiction(calls, contradiction),
+        NoOrderReason::Search { deepest } => diagnose_failed_search(calls, &minimised, deepest),
+        NoOrderReason::Proved => ("LIN", GENERIC_EXPLANATION.to_owned(), Vec::new()),
     };
     let mut lines = list_counterexample(calls, &minimised);
     lines.extend(reason);
-    Explanation {
+    NoOrderExplanation {
         property,
         sentence: format!("no order of the calls explains the responses: {sentence}"),
         calls: minimised.set.iter().map(|id| calls[*id].number).collect(),
@@ -74,7 +74,10 @@ pub(super) fn explain<'h>(
 }
 
 /// Lists the calls of the counterexample and the logins that issued their tokens.
-fn list_counterexample(calls: &[ObservedCall<'_>], minimised: &MinimisedSet) -> Vec<String> {
+fn list_counterexample(
+    calls: &[ObservedCall<'_>],
+    minimised: &MinimisedCounterexample,
+) -> Vec<String> {
     let count = minimised.set.len();
     let mut lines = vec![match (count, minimised.is_minimal) {
         (1, _) => "1 call has an impossible response:".to_owned(),
@@ -101,21 +104,24 @@ fn list_counterexample(calls: &[ObservedCall<'_>], minimised: &MinimisedSet) -> 
 }
 
 /// The violated property, a one-sentence summary and further lines of explanation.
-type Diagnosis = (&'static str, String, Vec<String>);
+type ViolationDiagnosis = (&'static str, String, Vec<String>);
 
-fn diagnose_contradiction(calls: &[ObservedCall<'_>], contradiction: &Contradiction) -> Diagnosis {
+fn diagnose_contradiction(
+    calls: &[ObservedCall<'_>],
+    contradiction: &ResponseContradiction,
+) -> ViolationDiagnosis {
     let what = match contradiction {
-        Contradiction::SameRevision { first, second } => format!(
+        ResponseContradiction::SameRevision { first, second } => format!(
             "{} and {} cannot both have created the same key-value revision",
             describe_call(&calls[*first]),
             describe_call(&calls[*second])
         ),
-        Contradiction::Backwards { first, second } => format!(
+        ResponseContradiction::Backwards { first, second } => format!(
             "by its revision, {} comes after {}, but it returned before that call was sent",
             describe_call(&calls[*second]),
             describe_call(&calls[*first])
         ),
-        Contradiction::UnwrittenPair {
+        ResponseContradiction::UnwrittenPair {
             reader,
             key,
             revision,
@@ -130,9 +136,9 @@ fn diagnose_contradiction(calls: &[ObservedCall<'_>], contradiction: &Contradict
 
 fn diagnose_failed_search(
     calls: &[ObservedCall<'_>],
-    minimised: &MinimisedSet,
+    minimised: &MinimisedCounterexample,
     deepest: &[usize],
-) -> Diagnosis {
+) -> ViolationDiagnosis {
     let shown: BTreeSet<usize> = minimised.set.union(&minimised.logins).copied().collect();
     let mut lines = vec![describe_prefix(calls, deepest, &shown)];
     // The counterexample alone says little about the state, so derive the expected result from an order of all calls.
@@ -169,7 +175,7 @@ struct OrderPrefix {
 /// `shown`, or if the responses contradict each other so directly that no search is run.
 fn longest_prefix(calls: &[ObservedCall<'_>], shown: &BTreeSet<usize>) -> Option<OrderPrefix> {
     let constraints = OrderConstraints::new(calls, |_| true).ok()?;
-    let whole = OrderProblem::new(&constraints, SearchScope::Whole);
+    let whole = OrderSearchInput::new(&constraints, SearchScope::Whole);
     let best = match OrderSearch::new(&whole, &[], PREFIX_BUDGET).run() {
         OrderResult::Order(_) => return None,
         OrderResult::NoOrder(best) | OrderResult::OverBudget(best) => best,
@@ -181,7 +187,7 @@ fn longest_prefix(calls: &[ObservedCall<'_>], shown: &BTreeSet<usize>) -> Option
         } else {
             state.step_unknown(&calls[*id], SearchScope::Whole)
         };
-        if let StepResult::Changed(next) = step {
+        if let CallStepResult::Changed(next) = step {
             state = next;
         }
     }

@@ -6,8 +6,8 @@
 //! have taken effect, which are the main cost of the search.
 
 use super::order::{OrderResult, OrderSearch};
-use super::problem::{ForcedCalls, OrderConstraints, OrderProblem};
-use super::slice::AuthSlice;
+use super::problem::{InferredCallOutcomes, OrderConstraints, OrderSearchInput};
+use super::slice::UserOrRoleSlice;
 use super::state::SearchScope;
 use crate::linearizability::Budget;
 
@@ -17,22 +17,22 @@ const TRIAL_BUDGET: Budget = Budget {
     states: usize::MAX,
 };
 
-impl ForcedCalls {
+impl InferredCallOutcomes {
     /// Finds the auth changes of unknown outcome that must have taken effect, because the calls of some user or role
     /// have no valid order without them.
     pub(super) fn find<'h>(
         constraints: &OrderConstraints<'_, 'h>,
-        slices: &[AuthSlice<'h>],
-    ) -> ForcedCalls {
-        let mut forced = ForcedCalls::default();
-        let whole = OrderProblem::new(constraints, SearchScope::Whole);
+        slices: &[UserOrRoleSlice<'h>],
+    ) -> InferredCallOutcomes {
+        let mut forced = InferredCallOutcomes::default();
+        let whole = OrderSearchInput::new(constraints, SearchScope::Whole);
         for id in &whole.optional {
             let op = whole.call(*id).op;
-            if whole.twin[*id].is_some() {
+            if whole.previous_identical[*id].is_some() {
                 continue; // The call is tried only after its identical predecessor.
             }
             for slice in slices.iter().filter(|slice| slice.is_affected_by(op)) {
-                let part = OrderProblem::new(constraints, SearchScope::Slice(slice));
+                let part = OrderSearchInput::new(constraints, SearchScope::Slice(slice));
                 if let Some(by) = forced.needed_by(part, *id) {
                     let known = forced.by.entry(*id).or_insert(by);
                     *known = by.min(*known);
@@ -44,10 +44,10 @@ impl ForcedCalls {
 
     /// Returns the index of the history event before which the call `id` must take effect for the calls in `part` to
     /// have a valid order. Returns `None` if they can be ordered without that call.
-    fn needed_by(&mut self, mut part: OrderProblem<'_, '_, '_>, id: usize) -> Option<usize> {
+    fn needed_by(&mut self, mut part: OrderSearchInput<'_, '_, '_>, id: usize) -> Option<usize> {
         let mut without = vec![id];
         for other in &part.optional {
-            if part.twin[*other].is_some_and(|twin| without.contains(&twin)) {
+            if part.previous_identical[*other].is_some_and(|twin| without.contains(&twin)) {
                 without.push(*other);
             }
         }
@@ -79,7 +79,7 @@ impl ForcedCalls {
         Some(ends[high])
     }
 
-    fn has_order(&mut self, part: &OrderProblem<'_, '_, '_>) -> bool {
+    fn has_order(&mut self, part: &OrderSearchInput<'_, '_, '_>) -> bool {
         let mut search = OrderSearch::new(part, &[], TRIAL_BUDGET);
         let found = search.run();
         self.steps += search.steps();

@@ -6,13 +6,13 @@
 
 use super::calls::ObservedCall;
 use super::solve::{SolveResult, solve};
-use super::state::{SearchScope, SearchState, StepResult};
+use super::state::{CallStepResult, SearchScope, SearchState};
 use crate::linearizability::Budget;
 use std::collections::BTreeMap;
 
 /// Number of unexplained serializable reads that are added to the linearization search one at a time. After that, all
 /// remaining serializable reads are added at once.
-const SINGLE_MAX: usize = 8;
+const READS_ADDED_SINGLY_MAX: usize = 8;
 
 /// Returns the first serializable read whose response the linearization `order` does not explain. Returns `None` if
 /// there is none, or if another linearization is found that explains all reads.
@@ -28,11 +28,11 @@ pub(super) fn find_unexplained_read(
     let first = first_mismatch(calls, order)?;
     let mut read = first;
     for number in 0.. {
-        if number < SINGLE_MAX && !calls[read].is_placed_read {
-            calls[read].is_placed_read = true;
+        if number < READS_ADDED_SINGLY_MAX && !calls[read].is_read_in_search {
+            calls[read].is_read_in_search = true;
         } else if calls.iter().any(|call| call.is_local()) {
             let reads = calls.iter_mut().filter(|call| call.is_local());
-            reads.for_each(|call| call.is_placed_read = true);
+            reads.for_each(|call| call.is_read_in_search = true);
         } else {
             break;
         }
@@ -46,7 +46,7 @@ pub(super) fn find_unexplained_read(
 
 /// An answered call, as a pair: the index of its return event in the history, and the length of the prefix of the
 /// linearization that its member must have applied by then.
-type AnsweredAt = (usize, usize);
+type AnsweredCallPosition = (usize, usize);
 
 /// Returns the first serializable read whose response matches no state along the linearization `order`, or only a state
 /// older than one that its member had already served.
@@ -55,8 +55,8 @@ fn first_mismatch(calls: &[ObservedCall<'_>], order: &[usize]) -> Option<usize> 
     for id in order {
         let last = states.last()?;
         let next = match last.step(&calls[*id], SearchScope::Whole) {
-            StepResult::Changed(next) => next,
-            StepResult::Unchanged | StepResult::Invalid => last.clone(),
+            CallStepResult::Changed(next) => next,
+            CallStepResult::Unchanged | CallStepResult::Invalid => last.clone(),
         };
         states.push(next);
     }
@@ -66,7 +66,7 @@ fn first_mismatch(calls: &[ObservedCall<'_>], order: &[usize]) -> Option<usize> 
         let so_far = reached.last().copied().unwrap_or(0);
         reached.push(calls[*id].sent.max(so_far));
     }
-    let mut by_member: BTreeMap<u64, Vec<AnsweredAt>> = BTreeMap::new();
+    let mut by_member: BTreeMap<u64, Vec<AnsweredCallPosition>> = BTreeMap::new();
     // A member has applied a call before it answers it.
     for (position, id) in (1..).zip(order) {
         let call = &calls[*id];
@@ -93,7 +93,7 @@ fn first_mismatch(calls: &[ObservedCall<'_>], order: &[usize]) -> Option<usize> 
         let fits = |position: &usize| {
             !matches!(
                 states[*position].step(call, SearchScope::Whole),
-                StepResult::Invalid
+                CallStepResult::Invalid
             )
         };
         match (from..upto).find(fits) {

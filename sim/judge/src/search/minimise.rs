@@ -10,8 +10,8 @@
 
 use super::calls::{CallResult, ObservedCall, with_answers_of};
 use super::order::{OrderResult, OrderSearch};
-use super::problem::{Contradiction, OrderConstraints, OrderProblem};
-use super::slice::AuthSlice;
+use super::problem::{OrderConstraints, OrderSearchInput, ResponseContradiction};
+use super::slice::UserOrRoleSlice;
 use super::solve::{NoOrderProof, SolveResult, solve};
 use super::state::SearchScope;
 use crate::linearizability::Budget;
@@ -27,9 +27,9 @@ const TRIAL_STEPS_MAX: u64 = 300_000;
 
 /// The way in which a set of calls was shown to have no valid order.
 #[derive(Clone, Debug)]
-pub(super) enum Refutation {
+pub(super) enum NoOrderReason {
     /// The responses contradict each other directly, so no search was needed.
-    Contradiction(Contradiction),
+    Contradiction(ResponseContradiction),
     /// One exhaustive search found no valid order of the calls.
     Search {
         /// Indices of the calls in the longest valid partial order that the search reached.
@@ -42,7 +42,7 @@ pub(super) enum Refutation {
 
 /// A minimised set of calls that has no valid order.
 #[derive(Debug)]
-pub(super) struct MinimisedSet {
+pub(super) struct MinimisedCounterexample {
     /// Indices of the calls in the counterexample. The responses of all other calls are ignored.
     pub(super) set: BTreeSet<usize>,
     /// Whether the counterexample is minimal: ignoring the response of any one of its calls makes a valid order
@@ -52,11 +52,11 @@ pub(super) struct MinimisedSet {
     /// but they help a person to understand why a token was wrongly accepted or rejected.
     pub(super) logins: BTreeSet<usize>,
     /// The way in which the counterexample's calls, together with their logins, were shown to have no valid order.
-    pub(super) refutation: Refutation,
+    pub(super) refutation: NoOrderReason,
 }
 
 /// Shrinks a set of calls that has no valid order to a small counterexample.
-pub(super) struct SetMinimiser<'c, 's, 'h> {
+pub(super) struct CounterexampleMinimiser<'c, 's, 'h> {
     calls: &'c [ObservedCall<'h>],
     rules: TokenRules,
     scope: SearchScope<'s, 'h>,
@@ -65,13 +65,13 @@ pub(super) struct SetMinimiser<'c, 's, 'h> {
     steps_left: u64,
     trial_steps: u64,
     /// The way in which the latest candidate counterexample was shown to have no valid order.
-    refutation: Refutation,
+    refutation: NoOrderReason,
 }
 
 /// Result of searching for a valid order when only a subset of the responses is kept.
-enum SubsetResult {
+enum TrialSearchResult {
     Order,
-    NoOrder(Refutation),
+    NoOrder(NoOrderReason),
     OverBudget,
 }
 
@@ -86,35 +86,36 @@ pub(super) fn find_slice_without_order<'h>(
         steps: TRIAL_STEPS_MAX.min(budget.steps / TRIALS_PER_BUDGET),
         ..budget
     };
-    let has_no_order = |slice: &AuthSlice<'h>| {
-        let part = OrderProblem::new(&constraints, SearchScope::Slice(slice));
+    let has_no_order = |slice: &UserOrRoleSlice<'h>| {
+        let part = OrderSearchInput::new(&constraints, SearchScope::Slice(slice));
         matches!(
             OrderSearch::new(&part, &[], trial_budget).run(),
             OrderResult::NoOrder(_)
         )
     };
-    AuthSlice::all(calls)
+    UserOrRoleSlice::all(calls)
         .into_iter()
         .find(has_no_order)
         .map(NoOrderProof::Slice)
 }
 
-impl<'c, 's, 'h> SetMinimiser<'c, 's, 'h> {
+impl<'c, 's, 'h> CounterexampleMinimiser<'c, 's, 'h> {
     /// Creates a minimiser for calls that `proof` has shown to have no valid order.
     pub(super) fn new(
         calls: &'c [ObservedCall<'h>],
         rules: TokenRules,
         proof: &'s NoOrderProof<'h>,
         budget: Budget,
-    ) -> SetMinimiser<'c, 's, 'h> {
+    ) -> CounterexampleMinimiser<'c, 's, 'h> {
         let (scope, refutation) = match proof {
-            NoOrderProof::Contradiction(found) => {
-                (SearchScope::Whole, Refutation::Contradiction(found.clone()))
-            }
-            NoOrderProof::Slice(slice) => (SearchScope::Slice(slice), Refutation::Proved),
-            NoOrderProof::Whole => (SearchScope::Whole, Refutation::Proved),
+            NoOrderProof::Contradiction(found) => (
+                SearchScope::Whole,
+                NoOrderReason::Contradiction(found.clone()),
+            ),
+            NoOrderProof::Slice(slice) => (SearchScope::Slice(slice), NoOrderReason::Proved),
+            NoOrderProof::Whole => (SearchScope::Whole, NoOrderReason::Proved),
         };
-        SetMinimiser {
+        CounterexampleMinimiser {
             calls,
             rules,
             scope,
@@ -126,7 +127,7 @@ impl<'c, 's, 'h> SetMinimiser<'c, 's, 'h> {
     }
 
     /// Minimises the counterexample as far as the step budget allows.
-    pub(super) fn run(mut self) -> MinimisedSet {
+    pub(super) fn run(mut self) -> MinimisedCounterexample {
         let mut set = self.answered();
         let starting_sets = [self.suspects(), set.clone()];
         let start = starting_sets
@@ -149,7 +150,7 @@ impl<'c, 's, 'h> SetMinimiser<'c, 's, 'h> {
         // Search once more, to get the longest valid prefix for the explanation.
         self.steps_left = self.budget.steps;
         self.contradicts(&set.union(&logins).copied().collect());
-        MinimisedSet {
+        MinimisedCounterexample {
             set,
             is_minimal,
             logins,
@@ -171,13 +172,22 @@ impl<'c, 's, 'h> SetMinimiser<'c, 's, 'h> {
     fn suspects(&self) -> BTreeSet<usize> {
         let answered = self.answered();
         let is_suspect = |id: &usize| match (&self.refutation, self.scope) {
-            (Refutation::Contradiction(Contradiction::UnwrittenPair { reader, key, .. }), _) => {
-                id == reader || may_put(self.calls[*id].op, key)
-            }
-            (Refutation::Contradiction(Contradiction::SameRevision { first, second }), _)
-            | (Refutation::Contradiction(Contradiction::Backwards { first, second }), _) => {
-                id == first || id == second
-            }
+            (
+                NoOrderReason::Contradiction(ResponseContradiction::UnwrittenPair {
+                    reader,
+                    key,
+                    ..
+                }),
+                _,
+            ) => id == reader || may_put(self.calls[*id].op, key),
+            (
+                NoOrderReason::Contradiction(ResponseContradiction::SameRevision { first, second }),
+                _,
+            )
+            | (
+                NoOrderReason::Contradiction(ResponseContradiction::Backwards { first, second }),
+                _,
+            ) => id == first || id == second,
             (_, SearchScope::Slice(slice)) => slice.includes(&self.calls[*id], false),
             (_, SearchScope::Whole) => true,
         };
@@ -218,11 +228,11 @@ impl<'c, 's, 'h> SetMinimiser<'c, 's, 'h> {
             let mut smaller = set.clone();
             smaller.remove(&id);
             match self.trial(&smaller, SearchScope::Whole) {
-                SubsetResult::Order => {}
-                SubsetResult::NoOrder(refutation) => {
+                TrialSearchResult::Order => {}
+                TrialSearchResult::NoOrder(refutation) => {
                     (set, self.scope, self.refutation) = (smaller, SearchScope::Whole, refutation);
                 }
-                SubsetResult::OverBudget => is_minimal &= self.has_order(&smaller),
+                TrialSearchResult::OverBudget => is_minimal &= self.has_order(&smaller),
             }
             if self.steps_left == 0 {
                 return (set, false);
@@ -273,11 +283,11 @@ impl<'c, 's, 'h> SetMinimiser<'c, 's, 'h> {
     /// Returns whether the responses in `set` alone provably have no valid order.
     fn contradicts(&mut self, set: &BTreeSet<usize>) -> bool {
         match self.trial(set, self.scope) {
-            SubsetResult::NoOrder(refutation) => {
+            TrialSearchResult::NoOrder(refutation) => {
                 self.refutation = refutation;
                 true
             }
-            SubsetResult::Order | SubsetResult::OverBudget => false,
+            TrialSearchResult::Order | TrialSearchResult::OverBudget => false,
         }
     }
 
@@ -298,24 +308,26 @@ impl<'c, 's, 'h> SetMinimiser<'c, 's, 'h> {
     }
 
     /// Searches for an order that explains the responses in `set`, treating all other outcomes as unknown.
-    fn trial(&mut self, set: &BTreeSet<usize>, scope: SearchScope<'s, 'h>) -> SubsetResult {
+    fn trial(&mut self, set: &BTreeSet<usize>, scope: SearchScope<'s, 'h>) -> TrialSearchResult {
         // Charge for building the problem as well.
         self.steps_left = self.steps_left.saturating_sub(self.calls.len() as u64);
         let calls = with_answers_of(self.calls, set, self.rules);
         let constraints = match OrderConstraints::new(&calls, |_| true) {
             Ok(constraints) => constraints,
             Err(contradiction) => {
-                return SubsetResult::NoOrder(Refutation::Contradiction(contradiction));
+                return TrialSearchResult::NoOrder(NoOrderReason::Contradiction(contradiction));
             }
         };
-        let problem = OrderProblem::new(&constraints, scope);
+        let problem = OrderSearchInput::new(&constraints, scope);
         let mut search = OrderSearch::new(&problem, &[], self.trial_budget());
         let found = search.run();
         self.steps_left = self.steps_left.saturating_sub(search.steps());
         match found {
-            OrderResult::NoOrder(deepest) => SubsetResult::NoOrder(Refutation::Search { deepest }),
-            OrderResult::Order(_) => SubsetResult::Order,
-            OrderResult::OverBudget(_) => SubsetResult::OverBudget,
+            OrderResult::NoOrder(deepest) => {
+                TrialSearchResult::NoOrder(NoOrderReason::Search { deepest })
+            }
+            OrderResult::Order(_) => TrialSearchResult::Order,
+            OrderResult::OverBudget(_) => TrialSearchResult::OverBudget,
         }
     }
 }

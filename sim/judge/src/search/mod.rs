@@ -33,7 +33,7 @@ mod tests;
 
 pub mod workload;
 
-pub use explain::Explanation;
+pub use explain::NoOrderExplanation;
 pub(crate) use verdicts::{check_client_only, cross_check, is_client_only};
 
 #[expect(deprecated, reason = "earlier releases had these paths")]
@@ -59,7 +59,7 @@ pub enum SearchOutcome {
         sentence: String,
     },
     /// No order of the calls explains all responses, so the history is not linearizable.
-    Impossible(Explanation),
+    Impossible(NoOrderExplanation),
     /// The search reached its limit on steps or states without a result.
     Open {
         /// Largest number of calls that the search managed to put in a valid order, out of `required`.

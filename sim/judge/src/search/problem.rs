@@ -7,7 +7,7 @@
 //! exists.
 
 use super::calls::{CallResult, NEVER, ObservedCall};
-use super::facts::{KeyFacts, RevisionPosition, UnwrittenPair};
+use super::facts::{KeyFacts, PairWithoutWriter, RevisionPosition};
 use super::state::SearchScope;
 use crate::record::{Op, Reply};
 use std::collections::{BTreeMap, BTreeSet};
@@ -38,7 +38,7 @@ pub(super) struct OrderConstraints<'c, 'h> {
 
 /// Input of one linearization search: the calls of the whole history, or only those that concern one user or role.
 #[derive(Debug)]
-pub(super) struct OrderProblem<'g, 'c, 'h> {
+pub(super) struct OrderSearchInput<'g, 'c, 'h> {
     pub(super) constraints: &'g OrderConstraints<'c, 'h>,
     pub(super) scope: SearchScope<'g, 'h>,
     /// Calls that must be in the linearization, sorted by the earliest time at which they can take effect.
@@ -47,12 +47,12 @@ pub(super) struct OrderProblem<'g, 'c, 'h> {
     pub(super) optional: Vec<usize>,
     /// For each call of unknown outcome, the previous such call with the same token and operation, if any. The two are
     /// interchangeable, so the search tries them in one order only.
-    pub(super) twin: Vec<Option<usize>>,
+    pub(super) previous_identical: Vec<Option<usize>>,
 }
 
 /// Auth changes whose clients got no response, but for which other responses prove whether they took effect.
 #[derive(Debug, Default)]
-pub(super) struct ForcedCalls {
+pub(super) struct InferredCallOutcomes {
     /// Calls that must have taken effect, each with the index of the history event before which it did.
     pub(super) by: BTreeMap<usize, usize>,
     /// Calls that cannot have taken effect.
@@ -63,7 +63,7 @@ pub(super) struct ForcedCalls {
 
 /// A conflict between responses that rules out every order of the calls, and is found without a search.
 #[derive(Clone, Debug)]
-pub(super) enum Contradiction {
+pub(super) enum ResponseContradiction {
     /// Two calls created the same revision.
     SameRevision { first: usize, second: usize },
     /// The revisions put `first` before `second`, but `second` returned before `first` was sent.
@@ -85,7 +85,7 @@ impl<'c, 'h> OrderConstraints<'c, 'h> {
     pub(super) fn new(
         calls: &'c [ObservedCall<'h>],
         is_kept: impl Fn(usize) -> bool,
-    ) -> Result<OrderConstraints<'c, 'h>, Contradiction> {
+    ) -> Result<OrderConstraints<'c, 'h>, ResponseContradiction> {
         let mut constraints = OrderConstraints {
             calls,
             required: Vec::new(),
@@ -113,7 +113,7 @@ impl<'c, 'h> OrderConstraints<'c, 'h> {
             }
         }
         for id in &constraints.required {
-            if calls[*id].is_placed_read {
+            if calls[*id].is_read_in_search {
                 let earlier = constraints.required.iter().copied();
                 let earlier = earlier.filter(|other| calls[*id].comes_after(&calls[*other]));
                 constraints.predecessors.insert(*id, earlier.collect());
@@ -132,9 +132,9 @@ impl<'c, 'h> OrderConstraints<'c, 'h> {
 
     /// Finds the calls of unknown outcome that are the only possible writer of a key-value pair that a read returned,
     /// and marks them as having taken effect.
-    fn require_observed_writes(&mut self) -> Result<(), Contradiction> {
-        let pinned = self.facts.pin(self.calls, &self.optional);
-        let pinned = pinned.map_err(|orphan| Contradiction::UnwrittenPair {
+    fn require_observed_writes(&mut self) -> Result<(), ResponseContradiction> {
+        let pinned = self.facts.infer_writers(self.calls, &self.optional);
+        let pinned = pinned.map_err(|orphan| ResponseContradiction::UnwrittenPair {
             reader: self.reader_of(&orphan),
             key: orphan.key,
             revision: orphan.revision,
@@ -145,7 +145,7 @@ impl<'c, 'h> OrderConstraints<'c, 'h> {
                 writes: true,
             });
         }
-        self.facts.record_pinned(self.calls, &pinned);
+        self.facts.record_inferred_writers(self.calls, &pinned);
         for id in pinned.into_keys() {
             self.require(id);
         }
@@ -153,7 +153,7 @@ impl<'c, 'h> OrderConstraints<'c, 'h> {
     }
 
     /// Returns the index of a call whose response contains `orphan`, a key-value pair that no call can have written.
-    fn reader_of(&self, orphan: &UnwrittenPair) -> usize {
+    fn reader_of(&self, orphan: &PairWithoutWriter) -> usize {
         let shows = |id: &&usize| match self.calls[**id].result {
             CallResult::Done(reply) => reply
                 .kvs
@@ -174,7 +174,7 @@ impl<'c, 'h> OrderConstraints<'c, 'h> {
 
     /// Applies the inferred outcomes. Calls that must have taken effect become mandatory in the linearization, each
     /// with its deadline. Calls that cannot have taken effect are dropped.
-    pub(super) fn apply_forced(&mut self, forced: &ForcedCalls) {
+    pub(super) fn apply_forced(&mut self, forced: &InferredCallOutcomes) {
         self.optional.retain(|id| !forced.never.contains(id));
         for (id, by) in &forced.by {
             self.ended[*id] = *by;
@@ -189,7 +189,7 @@ impl<'c, 'h> OrderConstraints<'c, 'h> {
 
     /// Narrows the time interval in which each call can take effect, using the fact that calls take effect in the order
     /// of their key-value revisions.
-    fn narrow(&mut self) -> Result<(), Contradiction> {
+    fn narrow(&mut self) -> Result<(), ResponseContradiction> {
         let mut ranked: Vec<(i64, bool, usize)> = Vec::new();
         for (id, at) in self.positions.iter().enumerate() {
             if let Some(at) = at {
@@ -204,7 +204,7 @@ impl<'c, 'h> OrderConstraints<'c, 'h> {
         for group in &groups {
             if let [(_, true, first), (_, true, second), ..] = group {
                 let (first, second) = (*first, *second);
-                return Err(Contradiction::SameRevision { first, second });
+                return Err(ResponseContradiction::SameRevision { first, second });
             }
         }
         let mut latest: Option<usize> = None;
@@ -214,7 +214,7 @@ impl<'c, 'h> OrderConstraints<'c, 'h> {
                     let sent = self.calls[latest].earliest();
                     if self.ended[*id] < sent {
                         let (first, second) = (latest, *id);
-                        return Err(Contradiction::Backwards { first, second });
+                        return Err(ResponseContradiction::Backwards { first, second });
                     }
                     self.sent[*id] = self.sent[*id].max(sent);
                 }
@@ -237,19 +237,19 @@ impl<'c, 'h> OrderConstraints<'c, 'h> {
     }
 }
 
-impl<'g, 'c, 'h> OrderProblem<'g, 'c, 'h> {
+impl<'g, 'c, 'h> OrderSearchInput<'g, 'c, 'h> {
     /// Builds the search input from the calls that `scope` covers: all calls, or those of one user or role.
     pub(super) fn new(
         constraints: &'g OrderConstraints<'c, 'h>,
         scope: SearchScope<'g, 'h>,
-    ) -> OrderProblem<'g, 'c, 'h> {
+    ) -> OrderSearchInput<'g, 'c, 'h> {
         let is_within = |id: &&usize| match scope {
             SearchScope::Whole => true,
             SearchScope::Slice(slice) => {
                 slice.includes(&constraints.calls[**id], constraints.certain[**id])
             }
         };
-        let mut problem = OrderProblem {
+        let mut problem = OrderSearchInput {
             constraints,
             scope,
             required: constraints
@@ -264,7 +264,7 @@ impl<'g, 'c, 'h> OrderProblem<'g, 'c, 'h> {
                 .filter(is_within)
                 .copied()
                 .collect(),
-            twin: vec![None; constraints.calls.len()],
+            previous_identical: vec![None; constraints.calls.len()],
         };
         problem
             .required
@@ -280,7 +280,7 @@ impl<'g, 'c, 'h> OrderProblem<'g, 'c, 'h> {
 
     /// Returns the search input for the calls that are not yet in the linearization (`placed`) and were sent before the
     /// history event `until`. Calls that return after `until` may be left out of the order.
-    pub(super) fn remainder(&self, placed: &[bool], until: usize) -> OrderProblem<'g, 'c, 'h> {
+    pub(super) fn remainder(&self, placed: &[bool], until: usize) -> OrderSearchInput<'g, 'c, 'h> {
         let waiting = |ids: &[usize]| -> Vec<usize> {
             let ids = ids.iter().copied().filter(|id| !placed[*id]);
             ids.filter(|id| self.sent(*id) < until).collect()
@@ -291,12 +291,12 @@ impl<'g, 'c, 'h> OrderProblem<'g, 'c, 'h> {
         let mut optional = waiting(&self.optional);
         optional.extend(late);
         optional.sort_by_key(|id| (self.sent(*id), *id));
-        OrderProblem {
+        OrderSearchInput {
             constraints: self.constraints,
             scope: self.scope,
             required,
             optional,
-            twin: self.twin.clone(),
+            previous_identical: self.previous_identical.clone(),
         }
     }
 
@@ -346,7 +346,7 @@ impl<'g, 'c, 'h> OrderProblem<'g, 'c, 'h> {
                 continue; // Logins are never interchangeable, because each issues its own token.
             }
             let signature = (call.token, format!("{:?}", call.op));
-            self.twin[*id] = last.insert(signature, *id);
+            self.previous_identical[*id] = last.insert(signature, *id);
         }
     }
 }

@@ -4,14 +4,14 @@
 //! order, the whole history has none.
 
 use super::calls::{CallResult, ObservedCall};
-use crate::model::{Refusal, Span};
+use crate::model::{KeyRange, Refusal};
 use crate::record::Op;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Filter that selects the calls of a history that concern one user or one role. A user's filter covers at most one
 /// key, and every role that any call tried to grant to the user.
 #[derive(Clone, Debug)]
-pub(super) struct AuthSlice<'h> {
+pub(super) struct UserOrRoleSlice<'h> {
     pub(super) user: &'h str,
     /// The one key for which the user's permissions are checked. If it is `None`, only the user's tokens and admin
     /// calls are checked.
@@ -25,11 +25,11 @@ pub(super) struct AuthSlice<'h> {
 /// name.
 const NO_USER: &str = "\0";
 
-impl<'h> AuthSlice<'h> {
+impl<'h> UserOrRoleSlice<'h> {
     /// Splits a history into slices, which are subsets of its calls. There is one slice for each role. Each caller,
     /// including the anonymous one, has one slice for tokens and admin calls, and one for each key that the caller
     /// accesses.
-    pub(super) fn all(calls: &[ObservedCall<'h>]) -> Vec<AuthSlice<'h>> {
+    pub(super) fn all(calls: &[ObservedCall<'h>]) -> Vec<UserOrRoleSlice<'h>> {
         let mut keys_by_user: BTreeMap<&str, BTreeSet<Option<&str>>> = BTreeMap::new();
         for call in calls {
             let keys = keys_by_user
@@ -37,14 +37,14 @@ impl<'h> AuthSlice<'h> {
                 .or_insert_with(|| BTreeSet::from([None]));
             keys.extend(key_of(call.op).map(Some));
         }
-        let mut slices = AuthSlice::of_roles(calls);
+        let mut slices = UserOrRoleSlice::of_roles(calls);
         for (user, keys) in keys_by_user {
             let given = calls.iter().filter_map(|call| match call.op {
                 Op::GrantRole { user: to, role } if to == user => Some(role.as_str()),
                 _ => None,
             });
             let roles: BTreeSet<&str> = given.collect();
-            slices.extend(keys.into_iter().map(|key| AuthSlice {
+            slices.extend(keys.into_iter().map(|key| UserOrRoleSlice {
                 user,
                 key,
                 roles: roles.clone(),
@@ -54,13 +54,13 @@ impl<'h> AuthSlice<'h> {
         slices
     }
 
-    fn of_roles(calls: &[ObservedCall<'h>]) -> Vec<AuthSlice<'h>> {
+    fn of_roles(calls: &[ObservedCall<'h>]) -> Vec<UserOrRoleSlice<'h>> {
         let named = calls.iter().filter_map(|call| match call.op {
             Op::RoleAdd { role } => Some(role.as_str()),
             _ => None,
         });
         let named: BTreeSet<&str> = named.collect();
-        let slices = named.into_iter().map(|role| AuthSlice {
+        let slices = named.into_iter().map(|role| UserOrRoleSlice {
             user: NO_USER,
             key: None,
             roles: BTreeSet::from([role]),
@@ -105,7 +105,7 @@ impl<'h> AuthSlice<'h> {
         self.is_role
             || self
                 .key
-                .is_some_and(|own| Span::new(key, range_end).contains(own))
+                .is_some_and(|own| KeyRange::new(key, range_end).contains(own))
     }
 
     /// Returns whether this slice of the history (one user or role) tracks all permissions that the operation needs.

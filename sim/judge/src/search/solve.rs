@@ -3,8 +3,10 @@
 
 use super::calls::ObservedCall;
 use super::order::{OrderResult, OrderSearch};
-use super::problem::{Contradiction, ForcedCalls, OrderConstraints, OrderProblem};
-use super::slice::AuthSlice;
+use super::problem::{
+    InferredCallOutcomes, OrderConstraints, OrderSearchInput, ResponseContradiction,
+};
+use super::slice::UserOrRoleSlice;
 use super::state::SearchScope;
 use crate::linearizability::Budget;
 
@@ -39,9 +41,9 @@ pub(super) enum SolveResult<'h> {
 #[derive(Clone, Debug)]
 pub(super) enum NoOrderProof<'h> {
     /// One or two responses are impossible by themselves, so no search was needed.
-    Contradiction(Contradiction),
+    Contradiction(ResponseContradiction),
     /// The calls that concern this one user or role have no valid order, so the whole history has none.
-    Slice(AuthSlice<'h>),
+    Slice(UserOrRoleSlice<'h>),
     /// An exhaustive search of the whole history found no order.
     Whole,
 }
@@ -59,7 +61,7 @@ pub(super) fn solve<'h>(
         }
     };
     // The short search decides most histories.
-    let whole = OrderProblem::new(&constraints, SearchScope::Whole);
+    let whole = OrderSearchInput::new(&constraints, SearchScope::Whole);
     match OrderSearch::new(&whole, &[], QUICK_BUDGET).run() {
         OrderResult::Order(order) => SolveResult::Order(order),
         OrderResult::NoOrder(_) => SolveResult::NoOrder(NoOrderProof::Whole),
@@ -74,20 +76,20 @@ pub(super) fn solve_with_slices<'h>(
     mut constraints: OrderConstraints<'_, 'h>,
     budget: Budget,
 ) -> SolveResult<'h> {
-    let slices = AuthSlice::all(calls);
+    let slices = UserOrRoleSlice::all(calls);
     for slice in &slices {
-        let part = OrderProblem::new(&constraints, SearchScope::Slice(slice));
+        let part = OrderSearchInput::new(&constraints, SearchScope::Slice(slice));
         if let OrderResult::NoOrder(_) = OrderSearch::new(&part, &[], SLICE_BUDGET).run() {
             return SolveResult::NoOrder(NoOrderProof::Slice(slice.clone()));
         }
     }
-    let forced = ForcedCalls::find(&constraints, &slices);
+    let forced = InferredCallOutcomes::find(&constraints, &slices);
     constraints.apply_forced(&forced);
-    let parts: Vec<OrderProblem<'_, '_, '_>> = slices
+    let parts: Vec<OrderSearchInput<'_, '_, '_>> = slices
         .iter()
-        .map(|slice| OrderProblem::new(&constraints, SearchScope::Slice(slice)))
+        .map(|slice| OrderSearchInput::new(&constraints, SearchScope::Slice(slice)))
         .collect();
-    let whole = OrderProblem::new(&constraints, SearchScope::Whole);
+    let whole = OrderSearchInput::new(&constraints, SearchScope::Whole);
     search_with_restarts(&whole, &parts, budget)
 }
 
@@ -97,8 +99,8 @@ pub(super) fn solve_with_slices<'h>(
 /// One bad early choice can cost a single search more than many restarts cost together. The result of any restart that
 /// finishes is conclusive.
 fn search_with_restarts<'h>(
-    whole: &OrderProblem<'_, '_, 'h>,
-    parts: &[OrderProblem<'_, '_, 'h>],
+    whole: &OrderSearchInput<'_, '_, 'h>,
+    parts: &[OrderSearchInput<'_, '_, 'h>],
     budget: Budget,
 ) -> SolveResult<'h> {
     let (mut steps_left, mut ordered) = (budget.steps, 0);

@@ -2,7 +2,7 @@
 //! and the issued tokens. A token stays valid until its user is deleted, the password is changed or auth is disabled.
 
 use super::calls::{CallResult, ObservedCall};
-use super::slice::AuthSlice;
+use super::slice::UserOrRoleSlice;
 use crate::model::{FingerprintHasher, ReferenceModel, Refusal};
 use crate::record::{Op, Reply};
 use crate::reply_comparison::replies_match;
@@ -15,7 +15,7 @@ pub(super) enum SearchScope<'s, 'h> {
     /// Every response is checked in full, including its revisions.
     Whole,
     /// Only the auth decisions that concern this one user or role are checked.
-    Slice(&'s AuthSlice<'h>),
+    Slice(&'s UserOrRoleSlice<'h>),
 }
 
 impl SearchScope<'_, '_> {
@@ -30,7 +30,7 @@ impl SearchScope<'_, '_> {
 /// A token's user, with that user's credential epoch and the auth revision when the login took effect. The token is
 /// valid until the epoch changes, which a user deletion, a password change or AuthDisable causes.
 #[derive(Clone, Debug)]
-struct TokenBinding {
+struct TokenLoginState {
     user: Arc<str>,
     epoch: u64,
     auth_revision: u64,
@@ -40,7 +40,7 @@ struct TokenBinding {
 #[derive(Clone, Debug, Default)]
 pub(super) struct SearchState {
     pub(super) model: ReferenceModel,
-    tokens: OrdMap<u64, TokenBinding>,
+    tokens: OrdMap<u64, TokenLoginState>,
 }
 
 /// Result of executing a call as the next one in the linearization.
@@ -49,7 +49,7 @@ pub(super) struct SearchState {
     clippy::large_enum_variant,
     reason = "the value is short-lived, and boxing would add an allocation to each of millions of steps"
 )]
-pub(super) enum StepResult {
+pub(super) enum CallStepResult {
     /// The call cannot have produced its response in this state.
     Invalid,
     /// The call is valid and leaves the state unchanged.
@@ -87,7 +87,7 @@ impl SearchState {
 
     /// Hashes the part of the state that matters to one user or role. It includes which tokens are valid but not the
     /// auth revision, so states that differ only in the number of auth changes have the same hash.
-    fn fingerprint_of_slice(&self, slice: &AuthSlice<'_>) -> u128 {
+    fn fingerprint_of_slice(&self, slice: &UserOrRoleSlice<'_>) -> u128 {
         let accounts = self.model.accounts();
         let mut hasher = FingerprintHasher::of("part");
         hasher.number(u64::from(accounts.is_enabled()));
@@ -127,19 +127,23 @@ impl SearchState {
         &self,
         call: &ObservedCall<'_>,
         scope: SearchScope<'_, '_>,
-    ) -> StepResult {
+    ) -> CallStepResult {
         self.execute(call, None, scope)
     }
 
     /// Executes a call as the next one in the linearization, and checks its response against this state.
-    pub(super) fn step(&self, call: &ObservedCall<'_>, scope: SearchScope<'_, '_>) -> StepResult {
+    pub(super) fn step(
+        &self,
+        call: &ObservedCall<'_>,
+        scope: SearchScope<'_, '_>,
+    ) -> CallStepResult {
         match call.result {
-            CallResult::NoEffect => StepResult::Unchanged,
+            CallResult::NoEffect => CallStepResult::Unchanged,
             CallResult::Refused(refusal) => {
                 if self.is_refusal_correct(call, refusal, scope) {
-                    StepResult::Unchanged
+                    CallStepResult::Unchanged
                 } else {
-                    StepResult::Invalid
+                    CallStepResult::Invalid
                 }
             }
             CallResult::Done(reply) => self.execute(call, Some(reply), scope),
@@ -294,7 +298,7 @@ impl SearchState {
         call: &ObservedCall<'_>,
         response: Option<&Reply>,
         scope: SearchScope<'_, '_>,
-    ) -> StepResult {
+    ) -> CallStepResult {
         if let Op::Login { user, password } = call.op {
             return self.log_in(call, user, password);
         }
@@ -305,10 +309,10 @@ impl SearchState {
             && response.revision != revision
             && response.revision != revision.saturating_add(1)
         {
-            return StepResult::Invalid;
+            return CallStepResult::Invalid;
         }
         if !self.accepts(call, scope) {
-            return StepResult::Invalid;
+            return CallStepResult::Invalid;
         }
         if let SearchScope::Slice(slice) = scope {
             return self.execute_in_slice(call, response, slice);
@@ -316,7 +320,7 @@ impl SearchState {
         let mut after = self.model.clone();
         let reply = after.perform(0, call.op);
         if response.is_some_and(|response| !replies_match(call.op, response, &reply)) {
-            return StepResult::Invalid;
+            return CallStepResult::Invalid;
         }
         self.transition_to(after)
     }
@@ -325,15 +329,15 @@ impl SearchState {
         &self,
         call: &ObservedCall<'_>,
         response: Option<&Reply>,
-        slice: &AuthSlice<'_>,
-    ) -> StepResult {
+        slice: &UserOrRoleSlice<'_>,
+    ) -> CallStepResult {
         if slice.is_affected_by(call.op) {
             let mut after = self.model.clone();
             after.perform(0, call.op);
             return self.transition_to(after);
         }
         let Some(response) = response else {
-            return StepResult::Unchanged;
+            return CallStepResult::Unchanged;
         };
         let is_correct = match call.op {
             Op::AuthStatus {} => response
@@ -355,43 +359,43 @@ impl SearchState {
             _ => true,
         };
         if is_correct {
-            StepResult::Unchanged
+            CallStepResult::Unchanged
         } else {
-            StepResult::Invalid
+            CallStepResult::Invalid
         }
     }
 
-    fn transition_to(&self, after: ReferenceModel) -> StepResult {
+    fn transition_to(&self, after: ReferenceModel) -> CallStepResult {
         let is_same = after.kv_revision() == self.model.kv_revision()
             && after.keys().compacted() == self.model.keys().compacted()
             && after.accounts().generation() == self.model.accounts().generation();
         if is_same {
-            return StepResult::Unchanged;
+            return CallStepResult::Unchanged;
         }
-        StepResult::Changed(SearchState {
+        CallStepResult::Changed(SearchState {
             model: after,
             ..self.clone()
         })
     }
 
-    fn log_in(&self, call: &ObservedCall<'_>, user: &str, password: &str) -> StepResult {
+    fn log_in(&self, call: &ObservedCall<'_>, user: &str, password: &str) -> CallStepResult {
         let accounts = self.model.accounts();
         let Some(epoch) = accounts.epoch(user) else {
-            return StepResult::Invalid;
+            return CallStepResult::Invalid;
         };
         if !accounts.is_enabled() || !self.model.accounts().is_password(user, password) {
-            return StepResult::Invalid;
+            return CallStepResult::Invalid;
         }
         if !call.token_is_used {
-            return StepResult::Unchanged;
+            return CallStepResult::Unchanged;
         }
-        let binding = TokenBinding {
+        let binding = TokenLoginState {
             user: user.into(),
             epoch,
             auth_revision: accounts.revision(),
         };
         let mut after = self.clone();
         after.tokens.insert(call.number, binding);
-        StepResult::Changed(after)
+        CallStepResult::Changed(after)
     }
 }

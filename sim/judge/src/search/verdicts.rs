@@ -2,7 +2,7 @@
 //! alone decides the verdict. If it also has events that members recorded, the search cross-checks the verdict that
 //! those events gave.
 
-use super::{Budget, Explanation, SearchOutcome, find_order};
+use super::{Budget, NoOrderExplanation, SearchOutcome, find_order};
 use crate::model::Refusal;
 use crate::record::{History, Outcome, What};
 use crate::verdict::{Verdict, VerdictKind};
@@ -178,7 +178,7 @@ fn confirm_pass(history: &History, verdict: Verdict) -> Verdict {
     }
 }
 
-fn violation(counterexample: Explanation) -> Verdict {
+fn violation(counterexample: NoOrderExplanation) -> Verdict {
     let sentence = format!("{} [{}]", counterexample.sentence, counterexample.property);
     Verdict {
         explanation: counterexample.lines,

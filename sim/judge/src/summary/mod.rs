@@ -86,14 +86,14 @@ fn split_headline(sentence: &str) -> Option<(&str, &str)> {
 }
 
 /// Request and outcome of one call.
-struct CallLine<'h> {
+struct CallSummaryLine<'h> {
     /// Description of the request, such as `alice put k on n3 at 1.478 s`. It is exactly the text that the checker's
     /// messages put in parentheses after a call number.
     request: String,
     response: Option<(u64, &'h Outcome)>,
 }
 
-fn calls_of(history: &History) -> BTreeMap<u64, CallLine<'_>> {
+fn calls_of(history: &History) -> BTreeMap<u64, CallSummaryLine<'_>> {
     let mut calls = BTreeMap::new();
     for event in &history.events {
         match &event.what {
@@ -108,7 +108,7 @@ fn calls_of(history: &History) -> BTreeMap<u64, CallLine<'_>> {
                 let request = format!("{client} {op} on n{member} at {at}");
                 calls.insert(
                     *call,
-                    CallLine {
+                    CallSummaryLine {
                         request,
                         response: None,
                     },
@@ -125,7 +125,7 @@ fn calls_of(history: &History) -> BTreeMap<u64, CallLine<'_>> {
     calls
 }
 
-impl CallLine<'_> {
+impl CallSummaryLine<'_> {
     /// Shortens each `call 17 (alice put k on n3 at 1.478 s…)` in `sentence` to `call 17`, and returns whether any was
     /// found. The whole description is matched, not just up to the next `)`, because a key or name in it may contain
     /// parentheses.
@@ -142,7 +142,7 @@ impl CallLine<'_> {
     }
 }
 
-impl fmt::Display for CallLine<'_> {
+impl fmt::Display for CallSummaryLine<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Some((at_us, outcome)) = self.response else {
             return write!(f, "{}, never answered", self.request);
@@ -185,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn violation_has_a_headline_and_a_line_for_each_call() {
+    fn violation_summary_has_a_headline_and_a_line_for_each_call() {
         let mut history = puts("a(b)", 3);
         let (code, message) = ("Unauthenticated".into(), "invalid".into());
         let what = What::Return {
@@ -207,7 +207,7 @@ violation P7: n3 rejected alice's valid token
     }
 
     #[test]
-    fn message_without_a_headline_gets_that_of_its_property() {
+    fn summary_falls_back_to_the_violated_propertys_default_headline() {
         let sentence = "n1 and n2 differ at index 4 for call 1: call 2 was applied";
         let verdict = Verdict::violation("P9", sentence.to_owned(), (1..=14).collect());
         let summary = Summary::new(&verdict, &puts("k", 14));
@@ -217,7 +217,7 @@ violation P7: n3 rejected alice's valid token
     }
 
     #[test]
-    fn other_verdicts_stay_one_line() {
+    fn ok_and_undecided_verdicts_are_summarised_in_one_line() {
         let undecided = Verdict {
             kind: VerdictKind::Undecided,
             ..Verdict::violation("P4", "too few calls".to_owned(), vec![1])

@@ -1,7 +1,7 @@
 //! Names and one-line rules of the properties that verdicts refer to. `scenarios/README.md` has the full definitions.
 
 /// Id, name, headline and rule of one correctness property, for display in a verdict.
-pub(super) struct Property {
+pub(super) struct PropertyDescription {
     /// Identifier in [`Verdict::property`](crate::verdict::Verdict::property), such as `P7`.
     pub(super) id: &'static str,
     /// Short name, such as `valid tokens`.
@@ -14,162 +14,162 @@ pub(super) struct Property {
 }
 
 /// Returns the property with the identifier `id`.
-pub(super) fn property(id: &str) -> Option<&'static Property> {
+pub(super) fn property(id: &str) -> Option<&'static PropertyDescription> {
     PROPERTIES.iter().find(|property| property.id == id)
 }
 
-const PROPERTIES: &[Property] = &[
-    Property {
+const PROPERTIES: &[PropertyDescription] = &[
+    PropertyDescription {
         id: "LIN",
         name: "linearizability",
         headline: "the responses are not linearizable",
         rule: "each call takes effect at one moment between its request and its response",
     },
-    Property {
+    PropertyDescription {
         id: "P1",
         name: "decision in log order",
         headline: "a log entry was decided wrongly",
         rule: "every member decides a call by the state at the call's log position",
     },
-    Property {
+    PropertyDescription {
         id: "P2",
         name: "revocation",
         headline: "revoked access was used",
         rule: "a call cannot use access that was removed before it began",
     },
-    Property {
+    PropertyDescription {
         id: "P3",
         name: "granted access",
         headline: "granted access was refused",
         rule: "a call can use access that was granted before it began",
     },
-    Property {
+    PropertyDescription {
         id: "P4",
         name: "serializable reads",
         headline: "a member answered from a wrong state",
         rule: "a member answers from one state that it had, and never from an older one than before",
     },
-    Property {
+    PropertyDescription {
         id: "P5",
         name: "login",
         headline: "a login was decided wrongly",
         rule: "a login succeeds only with a correct password and is refused only with a wrong one",
     },
-    Property {
+    PropertyDescription {
         id: "P6",
         name: "token invalidation",
         headline: "an invalid token was accepted",
         rule: "a token stops working when its user is deleted, its password changes or auth is disabled",
     },
-    Property {
+    PropertyDescription {
         id: "P7",
         name: "valid tokens",
         headline: "a valid token was rejected or expired",
         rule: "every member accepts a valid token, and a token in use does not expire",
     },
-    Property {
+    PropertyDescription {
         id: "P8",
         name: "caller identity",
         headline: "a log entry names the wrong caller",
         rule: "a log entry acts for the user whose token the call presented",
     },
-    Property {
+    PropertyDescription {
         id: "P9",
         name: "member agreement",
         headline: "members disagree",
         rule: "members at the same log index have the same state",
     },
-    Property {
+    PropertyDescription {
         id: "P10",
         name: "derived data",
         headline: "derived data is out of date",
         rule: "data derived from users and roles equals the result of deriving it again",
     },
-    Property {
+    PropertyDescription {
         id: "P11",
         name: "durability and delivery",
         headline: "a change or event was lost, repeated or reordered",
         rule: "acknowledged changes, votes and watch events are neither lost, repeated nor reordered",
     },
-    Property {
+    PropertyDescription {
         id: "P12",
         name: "confidentiality",
         headline: "a response disclosed data",
         rule: "a response contains only data that its caller may read",
     },
-    Property {
+    PropertyDescription {
         id: "P13",
         name: "watch permissions",
         headline: "a watch was authorised wrongly",
         rule: "a watch delivers events exactly as long as its caller has permission",
     },
-    Property {
+    PropertyDescription {
         id: "P14",
         name: "key ranges",
         headline: "a key range was checked wrongly",
         rule: "a request is allowed exactly if every key in its range is allowed",
     },
-    Property {
+    PropertyDescription {
         id: "P15",
         name: "name reuse",
         headline: "a reused name inherited access",
         rule: "a new user or role inherits nothing from an earlier one of the same name",
     },
-    Property {
+    PropertyDescription {
         id: "P16",
         name: "administration",
         headline: "an administrative rule was broken",
         rule: "only root makes administrative calls, and root exists while auth is enabled",
     },
-    Property {
+    PropertyDescription {
         id: "P17",
         name: "liveness and expiry",
         headline: "progress or expiry was not on time",
         rule: "the cluster recovers after faults, and tokens, leases and old revisions expire on time",
     },
-    Property {
+    PropertyDescription {
         id: "P18",
         name: "unrelated auth changes",
         headline: "an unrelated auth change disturbed a request",
         rule: "a change to other users or roles causes no refusal",
     },
-    Property {
+    PropertyDescription {
         id: "P19",
         name: "locks and elections",
         headline: "a lock or election misbehaved",
         rule: "one permitted client at a time holds a lock or leads, and a client that leaves keeps no key",
     },
-    Property {
+    PropertyDescription {
         id: "P20",
         name: "v2 API",
         headline: "a v2 response was wrong",
         rule: "each v2 response is correct at some moment between the request and the response",
     },
-    Property {
+    PropertyDescription {
         id: "P21",
         name: "lease renewal",
         headline: "a renewed lease expired",
         rule: "a lease that is renewed on time does not expire in a cluster without faults",
     },
-    Property {
+    PropertyDescription {
         id: "P22",
         name: "progress when slow",
         headline: "a healthy cluster made no progress",
         rule: "a healthy cluster forms, keeps its leader and answers every call, however slow it is",
     },
-    Property {
+    PropertyDescription {
         id: "P23",
         name: "maintenance without elections",
         headline: "maintenance caused an election",
         rule: "compaction and the defragmentation of a follower cause no election",
     },
-    Property {
+    PropertyDescription {
         id: "scenario",
         name: "the scenario's own expectation",
         headline: "a step had an unexpected outcome",
         rule: "each step has the outcome that its `expect` field states",
     },
-    Property {
+    PropertyDescription {
         id: "panic",
         name: "no panics",
         headline: "the run panicked",

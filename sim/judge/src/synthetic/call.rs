@@ -8,7 +8,7 @@ use crate::words::op_name;
 
 /// Processing stage that a call has reached in the fake cluster, from being sent to being answered.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum CallStage {
+pub(super) enum CallProcessingStage {
     /// The member has not processed the call yet.
     Sent,
     /// A read waits for its member to apply `index`.
@@ -33,7 +33,7 @@ pub(super) struct FakeCall {
     /// Whether the member dropped the token because auth was disabled.
     pub(super) is_token_ignored: bool,
     pub(super) op: Op,
-    pub(super) stage: CallStage,
+    pub(super) stage: CallProcessingStage,
     /// Whether the client gets no response.
     pub(super) is_lost: bool,
     /// The response or rejection, or `None` until the cluster has executed the call.
@@ -45,103 +45,113 @@ impl FakeCall {
     /// it must wait for a paused member.
     pub(super) fn advance(&mut self, cluster: &mut FakeCluster<'_>) {
         self.stage = match self.stage {
-            CallStage::Sent => self.begin(cluster),
-            CallStage::Reading { index } if cluster.catch_up(self.member, index) => {
+            CallProcessingStage::Sent => self.begin(cluster),
+            CallProcessingStage::Reading { index } if cluster.catch_up(self.member, index) => {
                 self.record_served(cluster);
-                let response = cluster.view(self.member).1.read(self.caller(), &self.op);
+                let response = cluster
+                    .applied_state(self.member)
+                    .1
+                    .read(self.caller(), &self.op);
                 self.decide(response, cluster);
-                CallStage::Answered
+                CallProcessingStage::Answered
             }
-            CallStage::Authenticated { stamp } => {
+            CallProcessingStage::Authenticated { stamp } => {
                 let request_id = cluster.next_request_id(self.member);
                 cluster.recorder.push(What::Proposed {
                     member: self.member,
                     call: self.number,
                     request_id,
                 });
-                CallStage::Proposed { stamp, request_id }
+                CallProcessingStage::Proposed { stamp, request_id }
             }
-            CallStage::Proposed { stamp, request_id } => self.commit(stamp, request_id, cluster),
-            CallStage::Committed { index } if cluster.catch_up(self.member, index) => {
-                CallStage::Answered
+            CallProcessingStage::Proposed { stamp, request_id } => {
+                self.commit(stamp, request_id, cluster)
+            }
+            CallProcessingStage::Committed { index } if cluster.catch_up(self.member, index) => {
+                CallProcessingStage::Answered
             }
             waiting => waiting,
         };
     }
 
-    fn begin(&mut self, cluster: &mut FakeCluster<'_>) -> CallStage {
+    fn begin(&mut self, cluster: &mut FakeCluster<'_>) -> CallProcessingStage {
         let issued = self.token.and_then(|login| cluster.model.token(login));
         let login_index = issued.map_or(0, |token| token.index);
         match self.op {
             Op::Login { .. } => self.check_password(cluster),
             Op::Get {
                 serializable: true, ..
-            } => CallStage::Reading { index: login_index },
+            } => CallProcessingStage::Reading { index: login_index },
             Op::Get { .. }
             | Op::AuthStatus {}
             | Op::UserGet { .. }
             | Op::UserList {}
             | Op::RoleGet { .. }
-            | Op::RoleList {} => CallStage::Reading {
+            | Op::RoleList {} => CallProcessingStage::Reading {
                 index: cluster.index,
             },
             _ if cluster.catch_up(self.member, login_index) => self.look_up_token(cluster),
-            _ => CallStage::Sent,
+            _ => CallProcessingStage::Sent,
         }
     }
 
     /// Checks a login's password. The member first has to catch up with the log, which models the ReadIndex wait.
-    fn check_password(&mut self, cluster: &mut FakeCluster<'_>) -> CallStage {
+    fn check_password(&mut self, cluster: &mut FakeCluster<'_>) -> CallProcessingStage {
         let Op::Login { user, password } = &self.op else {
             unreachable!("only a login has a password to check");
         };
         let is_current = cluster.catch_up(self.member, cluster.index);
         if !is_current && !cluster.options.skips_login_read_index {
-            return CallStage::Sent;
+            return CallProcessingStage::Sent;
         }
-        let accounts = cluster.view(self.member).1.accounts();
+        let accounts = cluster.applied_state(self.member).1.accounts();
         let refusal = match accounts.epoch(user) {
             _ if !accounts.is_enabled() => Refusal::NotEnabled,
             Some(stamp) if accounts.is_password(user, password) => {
-                return CallStage::Authenticated { stamp };
+                return CallProcessingStage::Authenticated { stamp };
             }
             _ => Refusal::AuthFailed,
         };
         self.record_served(cluster);
         self.decide(Err(refusal), cluster);
-        CallStage::Answered
+        CallProcessingStage::Answered
     }
 
     /// Looks up a write's token in the member's own state, which is stale if the member is paused.
-    fn look_up_token(&mut self, cluster: &mut FakeCluster<'_>) -> CallStage {
+    fn look_up_token(&mut self, cluster: &mut FakeCluster<'_>) -> CallProcessingStage {
         let is_current = cluster.catch_up(self.member, cluster.index);
-        let (_, state) = cluster.view(self.member);
+        let (_, state) = cluster.applied_state(self.member);
         if !state.accounts().is_enabled() {
             // The member ignores the token, so the caller is anonymous even if auth is enabled before the commit.
             self.is_token_ignored = self.token.take().is_some();
         }
         let is_valid = self.token.is_none_or(|login| state.is_token_valid(login));
-        if is_valid || self.is_always_accepted(cluster) {
+        if is_valid || self.skips_auth_check(cluster) {
             let stamp = state.accounts().revision();
-            return CallStage::Authenticated { stamp };
+            return CallProcessingStage::Authenticated { stamp };
         }
         // The checker must accept this rejection both with and without a record of the view.
         if is_current && cluster.rng.chance(50) {
             self.record_served(cluster);
         }
         self.decide(Err(Refusal::InvalidToken), cluster);
-        CallStage::Answered
+        CallProcessingStage::Answered
     }
 
     /// Executes a proposed call on the model and appends it to the log. A login is restarted instead if, since its
     /// password check, auth was disabled, the user was deleted or the password was changed.
-    fn commit(&mut self, stamp: u64, request_id: u64, cluster: &mut FakeCluster<'_>) -> CallStage {
+    fn commit(
+        &mut self,
+        stamp: u64,
+        request_id: u64,
+        cluster: &mut FakeCluster<'_>,
+    ) -> CallProcessingStage {
         let index = cluster.index + 1;
         let response = if let Op::Login { user, password } = &self.op {
             let accounts = cluster.model.accounts();
             if !accounts.is_enabled() || accounts.epoch(user) != Some(stamp) {
                 cluster.append(cluster.entry(request_id, "login", "again"));
-                return CallStage::Sent;
+                return CallProcessingStage::Sent;
             }
             if cluster.model.can_issue_token(user) {
                 cluster
@@ -153,7 +163,7 @@ impl FakeCall {
             }
         } else {
             match cluster.model.apply(index, self.caller(), &self.op) {
-                Err(_) if self.is_always_accepted(cluster) => {
+                Err(_) if self.skips_auth_check(cluster) => {
                     cluster.accepts_next_put = false;
                     Ok(cluster.model.perform(index, &self.op))
                 }
@@ -168,12 +178,12 @@ impl FakeCall {
             ..cluster.entry(request_id, op_name(&self.op), decision)
         });
         self.decide(response, cluster);
-        CallStage::Committed { index }
+        CallProcessingStage::Committed { index }
     }
 
     /// Whether this call is the put that the fake cluster accepts even if its token or permission check fails, to
     /// inject a violation into the history.
-    fn is_always_accepted(&self, cluster: &FakeCluster<'_>) -> bool {
+    fn skips_auth_check(&self, cluster: &FakeCluster<'_>) -> bool {
         cluster.accepts_next_put && !self.is_lost && matches!(self.op, Op::Put { .. })
     }
 
@@ -183,7 +193,7 @@ impl FakeCall {
     }
 
     fn record_served(&self, cluster: &mut FakeCluster<'_>) {
-        let (index, _) = cluster.view(self.member);
+        let (index, _) = cluster.applied_state(self.member);
         cluster.recorder.push(What::Served {
             member: self.member,
             call: self.number,

@@ -1,7 +1,7 @@
 //! Clients of the fake cluster. They choose their next call and keep the tokens that logins return.
 
 use super::operations::{ROOT, ROOT_PASSWORD, choose, index_below};
-use super::options::{Credentials, GeneratorOptions};
+use super::options::{CredentialStrategy, GeneratorOptions};
 use crate::model::{ReferenceModel, Refusal};
 use crate::random::Rng;
 use crate::record::{Op, Reply};
@@ -43,7 +43,7 @@ impl<'a> FakeClients<'a> {
     /// Returns the operations that must be executed before the clients start.
     pub(super) fn setup_ops(&self) -> Vec<Op> {
         let mut ops = self.options.workload.setup_ops();
-        if self.options.credentials == Credentials::SharedTokens {
+        if self.options.credentials == CredentialStrategy::SharedTokens {
             ops.push(login(ROOT.into(), ROOT_PASSWORD.into()));
         }
         ops
@@ -55,11 +55,11 @@ impl<'a> FakeClients<'a> {
         for _ in 0..self.options.clients {
             let number = self.clients.len();
             let user = match self.options.credentials {
-                Credentials::UserPerClient => number.checked_sub(1),
-                Credentials::GuessedPasswords if !number.is_multiple_of(4) => {
+                CredentialStrategy::UserPerClient => number.checked_sub(1),
+                CredentialStrategy::GuessedPasswords if !number.is_multiple_of(4) => {
                     Some(index_below(rng, workload.users.len()))
                 }
-                Credentials::GuessedPasswords | Credentials::SharedTokens => None,
+                CredentialStrategy::GuessedPasswords | CredentialStrategy::SharedTokens => None,
             };
             self.clients.push(FakeClient {
                 user,
@@ -82,14 +82,14 @@ impl<'a> FakeClients<'a> {
         let options = self.options;
         let FakeClient { user, token, .. } = self.clients[client];
         let logs_in = match options.credentials {
-            Credentials::UserPerClient => token.is_none() || rng.chance_per_mille(15),
-            Credentials::GuessedPasswords => token.is_none() || rng.chance(2),
-            Credentials::SharedTokens => rng.chance(20),
+            CredentialStrategy::UserPerClient => token.is_none() || rng.chance_per_mille(15),
+            CredentialStrategy::GuessedPasswords => token.is_none() || rng.chance(2),
+            CredentialStrategy::SharedTokens => rng.chance(20),
         };
         if logs_in {
             return (None, self.login_op(client, model, rng));
         }
-        let token = if options.credentials == Credentials::SharedTokens {
+        let token = if options.credentials == CredentialStrategy::SharedTokens {
             rng.chance(90).then(|| self.recent_token(rng)).flatten()
         } else {
             token
@@ -115,16 +115,16 @@ impl<'a> FakeClients<'a> {
             .map_or(ROOT, |user| &workload.users[user])
             .into();
         match self.options.credentials {
-            Credentials::UserPerClient => {
+            CredentialStrategy::UserPerClient => {
                 let known = model.accounts().user(&user).filter(|_| rng.chance(90));
                 client.password = known.map_or("wrong", |user| user.password.as_str()).into();
             }
-            Credentials::GuessedPasswords => {
+            CredentialStrategy::GuessedPasswords => {
                 if client.token.is_none() && user != ROOT && rng.chance(30) {
                     client.password = choose(rng, &workload.passwords);
                 }
             }
-            Credentials::SharedTokens => {
+            CredentialStrategy::SharedTokens => {
                 user = choose(rng, &workload.users);
                 client.password = if user == ROOT {
                     ROOT_PASSWORD.into()

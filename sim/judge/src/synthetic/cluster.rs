@@ -2,7 +2,7 @@
 //! lag, pause and restart.
 
 use super::options::GeneratorOptions;
-use super::recorder::{MEMBERS, Recorder};
+use super::recorder::{MEMBERS, SyntheticHistoryRecorder};
 use crate::model::ReferenceModel;
 use crate::random::Rng;
 use crate::record::{Applied, TokenNote, What};
@@ -13,7 +13,7 @@ const REAPPLIED_MAX: u64 = 2;
 
 pub(super) struct FakeCluster<'a> {
     pub(super) options: &'a GeneratorOptions,
-    pub(super) recorder: Recorder,
+    pub(super) recorder: SyntheticHistoryRecorder,
     /// Random number generator for events inside the cluster. It is separate from the clients' generator, so that those
     /// events do not change the clients' random choices.
     pub(super) rng: Rng,
@@ -43,7 +43,7 @@ impl<'a> FakeCluster<'a> {
     pub(super) fn start(options: &'a GeneratorOptions, mut rng: Rng) -> FakeCluster<'a> {
         let mut cluster = FakeCluster {
             options,
-            recorder: Recorder::new(options.is_client_only),
+            recorder: SyntheticHistoryRecorder::new(options.is_client_only),
             model: options
                 .token_rules
                 .map_or_else(ReferenceModel::new, ReferenceModel::with_rules),
@@ -72,7 +72,7 @@ impl<'a> FakeCluster<'a> {
     }
 
     /// Lets all members catch up, and records their final states.
-    pub(super) fn stop(mut self) -> Recorder {
+    pub(super) fn stop(mut self) -> SyntheticHistoryRecorder {
         if !self.options.leaves_calls_open {
             self.recorder.push(What::Healed);
         }
@@ -138,7 +138,7 @@ impl<'a> FakeCluster<'a> {
     }
 
     /// Returns a member's applied index, and its state at that index.
-    pub(super) fn view(&self, member: u64) -> (u64, &ReferenceModel) {
+    pub(super) fn applied_state(&self, member: u64) -> (u64, &ReferenceModel) {
         let index = self.applied[&member];
         (index, &self.log_at(index).1)
     }

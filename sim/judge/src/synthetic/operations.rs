@@ -1,4 +1,4 @@
-//! Chooses the operations of generated histories at random. A [`Workload`] lists the users, roles, keys and values to
+//! Chooses the operations of generated histories at random. A [`SyntheticWorkload`] lists the users, roles, keys and values to
 //! choose from, and the relative frequency of each kind of operation.
 
 use crate::random::Rng;
@@ -11,7 +11,7 @@ pub(super) const ROOT_PASSWORD: &str = "r";
 
 /// Kind of administrative operation: one that concerns users or roles, or enables or disables auth.
 #[derive(Clone, Copy)]
-pub(super) enum AdminKind {
+pub(super) enum AdminOpKind {
     AuthEnable,
     AuthDisable,
     UserAdd,
@@ -31,7 +31,7 @@ pub(super) enum AdminKind {
 
 /// Kind of operation on keys.
 #[derive(Clone, Copy)]
-pub(super) enum DataKind {
+pub(super) enum KeyValueOpKind {
     Put {
         prev_kv: bool,
     },
@@ -56,7 +56,7 @@ pub(super) enum DataKind {
 
 /// The users, roles, keys and values that generated operations use, and the relative frequency of each kind of
 /// operation.
-pub(super) struct Workload {
+pub(super) struct SyntheticWorkload {
     pub(super) users: Vec<Text>,
     /// Number of users that exist from the start, taken from the front of `users`. They are assigned the initial roles
     /// round-robin.
@@ -77,11 +77,11 @@ pub(super) struct Workload {
     ///
     /// If this is set, `keys` must hold equally many keys for each role, in the order of `roles`.
     pub(super) is_partitioned: bool,
-    pub(super) admin_weights: &'static [(u64, AdminKind)],
-    pub(super) data_weights: &'static [(u64, DataKind)],
+    pub(super) admin_weights: &'static [(u64, AdminOpKind)],
+    pub(super) data_weights: &'static [(u64, KeyValueOpKind)],
 }
 
-impl Workload {
+impl SyntheticWorkload {
     /// Returns the operations that create the initial users and roles and enable auth.
     pub(super) fn setup_ops(&self) -> Vec<Op> {
         let add_user = |user: Text, password: Text, role: Text| {
@@ -121,22 +121,22 @@ impl Workload {
             (kind, range) = (GrantKind::Readwrite, prefix(&role));
         }
         Some(match choose_weighted(rng, self.admin_weights) {
-            AdminKind::ChangePassword | AdminKind::RevokeRole if user == ROOT => return None,
-            AdminKind::AuthEnable => Op::AuthEnable {},
-            AdminKind::AuthDisable => Op::AuthDisable {},
-            AdminKind::UserAdd => Op::UserAdd { user, password },
-            AdminKind::UserDelete => Op::UserDelete { user },
-            AdminKind::UserGet => Op::UserGet { user },
-            AdminKind::UserList => Op::UserList {},
-            AdminKind::ChangePassword => Op::ChangePassword { user, password },
-            AdminKind::GrantRole => Op::GrantRole { user, role },
-            AdminKind::RevokeRole => Op::RevokeRole { user, role },
-            AdminKind::RoleAdd => Op::RoleAdd { role },
-            AdminKind::RoleDelete => Op::RoleDelete { role },
-            AdminKind::RoleGet => Op::RoleGet { role },
-            AdminKind::RoleList => Op::RoleList {},
-            AdminKind::GrantPermission => grant(role, kind, range),
-            AdminKind::RevokePermission => Op::RevokePermission {
+            AdminOpKind::ChangePassword | AdminOpKind::RevokeRole if user == ROOT => return None,
+            AdminOpKind::AuthEnable => Op::AuthEnable {},
+            AdminOpKind::AuthDisable => Op::AuthDisable {},
+            AdminOpKind::UserAdd => Op::UserAdd { user, password },
+            AdminOpKind::UserDelete => Op::UserDelete { user },
+            AdminOpKind::UserGet => Op::UserGet { user },
+            AdminOpKind::UserList => Op::UserList {},
+            AdminOpKind::ChangePassword => Op::ChangePassword { user, password },
+            AdminOpKind::GrantRole => Op::GrantRole { user, role },
+            AdminOpKind::RevokeRole => Op::RevokeRole { user, role },
+            AdminOpKind::RoleAdd => Op::RoleAdd { role },
+            AdminOpKind::RoleDelete => Op::RoleDelete { role },
+            AdminOpKind::RoleGet => Op::RoleGet { role },
+            AdminOpKind::RoleList => Op::RoleList {},
+            AdminOpKind::GrantPermission => grant(role, kind, range),
+            AdminOpKind::RevokePermission => Op::RevokePermission {
                 role,
                 key: range.0,
                 range_end: range.1,
@@ -164,28 +164,28 @@ impl Workload {
             failure,
         };
         match choose_weighted(rng, self.data_weights) {
-            DataKind::Put { prev_kv } => put(&key, &value, prev_kv),
-            DataKind::Delete(prev_kv_percent) => Op::Delete {
+            KeyValueOpKind::Put { prev_kv } => put(&key, &value, prev_kv),
+            KeyValueOpKind::Delete(prev_kv_percent) => Op::Delete {
                 key,
                 range_end: Text::default(),
                 prev_kv: rng.chance(prev_kv_percent),
             },
-            DataKind::Get => read,
-            DataKind::SerializableGet => get(key, true),
-            DataKind::Range { limit } => get_prefix(role, limit, 0, false),
-            DataKind::HistoricalRange => {
+            KeyValueOpKind::Get => read,
+            KeyValueOpKind::SerializableGet => get(key, true),
+            KeyValueOpKind::Range { limit } => get_prefix(role, limit, 0, false),
+            KeyValueOpKind::HistoricalRange => {
                 let revision = choose(rng, &[0, 1, 2, 3, 4, 5]);
                 get_prefix(role, 1, revision, rng.chance(20))
             }
-            DataKind::CreateTxn => {
+            KeyValueOpKind::CreateTxn => {
                 let success = vec![put(&key, &value, false), read.clone()];
                 txn(Operand::Version(0), success, vec![read])
             }
-            DataKind::UpdateTxn => {
+            KeyValueOpKind::UpdateTxn => {
                 let success = vec![put(&key, &value, false)];
                 txn(Operand::Version(1), success, vec![read])
             }
-            DataKind::ValueTxn => {
+            KeyValueOpKind::ValueTxn => {
                 let other = choose(rng, keys);
                 let success = vec![put(&other, &value, true), get(other, false)];
                 let failure = vec![read, put(&key, &value, true)];

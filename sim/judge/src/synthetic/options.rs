@@ -1,13 +1,13 @@
 //! Options of the history generator, with presets for large histories, for the linearization search and for the
 //! checker's tests.
 
-use super::operations::{AdminKind, DataKind, ROOT, Workload, prefix};
+use super::operations::{AdminOpKind, KeyValueOpKind, ROOT, SyntheticWorkload, prefix};
 use crate::record::TokenRules;
 use crate::text::Text;
 
 /// Strategy by which generated clients choose the users, passwords and tokens that they send.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Credentials {
+pub(super) enum CredentialStrategy {
     /// The first client is root, and every other client has its own user. A client usually knows its user's current
     /// password.
     UserPerClient,
@@ -23,8 +23,8 @@ pub(crate) struct GeneratorOptions {
     pub(super) clients: u64,
     /// Number of calls, excluding the setup.
     pub(super) calls: u64,
-    pub(super) workload: Workload,
-    pub(super) credentials: Credentials,
+    pub(super) workload: SyntheticWorkload,
+    pub(super) credentials: CredentialStrategy,
     /// Percentage of AuthStatus calls among all calls other than logins.
     pub(super) status_percent: u64,
     /// Percentage of operations on users and roles, among the calls that are neither logins nor AuthStatus. Only root
@@ -60,7 +60,7 @@ impl GeneratorOptions {
         let keys = roles
             .iter()
             .flat_map(|role| (0..32).map(move |n| format!("/{role}/k{n:02}").into()));
-        let workload = Workload {
+        let workload = SyntheticWorkload {
             users: (1..64).map(|n| format!("u{n}").into()).collect(),
             initial_users: 63,
             initial_roles: roles.len(),
@@ -70,14 +70,14 @@ impl GeneratorOptions {
             roles,
             values: &[],
             is_partitioned: true,
-            admin_weights: LARGE_ADMIN,
+            admin_weights: LARGE_ADMIN_WEIGHTS,
             data_weights: LARGE_DATA,
         };
         GeneratorOptions {
             clients: 64,
             calls,
             workload,
-            credentials: Credentials::UserPerClient,
+            credentials: CredentialStrategy::UserPerClient,
             status_percent: 0,
             admin_percent: 60,
             lost: (5, 1000),
@@ -102,7 +102,7 @@ impl GeneratorOptions {
             "/app/a", "/app/b", "/app/c", "/ops/a", "/ops/b", "/log/a", "/web/a", "/web/b",
         ]);
         let ranges = keys.iter().map(|key| (key.clone(), Text::default()));
-        let workload = Workload {
+        let workload = SyntheticWorkload {
             users: texts(&["alice", "bob", "carol", "dave", "erin", "frank"]),
             initial_users: 6,
             roles: texts(&["app", "ops", "log", "web"]),
@@ -119,7 +119,7 @@ impl GeneratorOptions {
             clients,
             calls,
             workload,
-            credentials: Credentials::GuessedPasswords,
+            credentials: CredentialStrategy::GuessedPasswords,
             status_percent: 3,
             admin_percent: 30,
             lost: (lost_percent, 100),
@@ -139,7 +139,7 @@ impl GeneratorOptions {
     #[cfg_attr(not(test), expect(dead_code, reason = "only tests use this preset"))]
     pub(crate) fn with_faults(token_rules: TokenRules) -> GeneratorOptions {
         let ranges = [("/app/", "/app0"), ("/app/x", ""), ("/b", "\0"), ("z", "a")];
-        let workload = Workload {
+        let workload = SyntheticWorkload {
             users: texts(&["alice", "alice", "bob", ROOT]),
             initial_users: 1,
             roles: texts(&["app", "x", ROOT]),
@@ -156,7 +156,7 @@ impl GeneratorOptions {
             clients: 5,
             calls: 135,
             workload,
-            credentials: Credentials::SharedTokens,
+            credentials: CredentialStrategy::SharedTokens,
             status_percent: 3,
             admin_percent: 41,
             lost: (5, 100),
@@ -178,76 +178,76 @@ fn texts(names: &[&str]) -> Vec<Text> {
 
 /// Relative frequencies of administrative operations in large histories. Grants outnumber revocations, so that most
 /// calls stay allowed.
-const LARGE_ADMIN: &[(u64, AdminKind)] = &[
-    (1, AdminKind::UserDelete),
-    (4, AdminKind::UserAdd),
-    (6, AdminKind::ChangePassword),
-    (1, AdminKind::RevokeRole),
-    (12, AdminKind::GrantRole),
-    (1, AdminKind::RevokePermission),
-    (10, AdminKind::GrantPermission),
-    (2, AdminKind::RoleGet),
-    (2, AdminKind::UserGet),
-    (1, AdminKind::UserList),
+const LARGE_ADMIN_WEIGHTS: &[(u64, AdminOpKind)] = &[
+    (1, AdminOpKind::UserDelete),
+    (4, AdminOpKind::UserAdd),
+    (6, AdminOpKind::ChangePassword),
+    (1, AdminOpKind::RevokeRole),
+    (12, AdminOpKind::GrantRole),
+    (1, AdminOpKind::RevokePermission),
+    (10, AdminOpKind::GrantPermission),
+    (2, AdminOpKind::RoleGet),
+    (2, AdminOpKind::UserGet),
+    (1, AdminOpKind::UserList),
 ];
 
-const LARGE_DATA: &[(u64, DataKind)] = &[
-    (5, DataKind::Delete(50)),
-    (5, DataKind::CreateTxn),
-    (36, DataKind::Put { prev_kv: false }),
-    (4, DataKind::Put { prev_kv: true }),
-    (2, DataKind::Range { limit: 4 }),
-    (10, DataKind::SerializableGet),
-    (38, DataKind::Get),
+const LARGE_DATA: &[(u64, KeyValueOpKind)] = &[
+    (5, KeyValueOpKind::Delete(50)),
+    (5, KeyValueOpKind::CreateTxn),
+    (36, KeyValueOpKind::Put { prev_kv: false }),
+    (4, KeyValueOpKind::Put { prev_kv: true }),
+    (2, KeyValueOpKind::Range { limit: 4 }),
+    (10, KeyValueOpKind::SerializableGet),
+    (38, KeyValueOpKind::Get),
 ];
 
-const CLIENT_ONLY_ADMIN: &[(u64, AdminKind)] = &[
-    (22, AdminKind::GrantRole),
-    (18, AdminKind::RevokeRole),
-    (10, AdminKind::ChangePassword),
-    (6, AdminKind::UserDelete),
-    (10, AdminKind::UserAdd),
-    (10, AdminKind::GrantPermission),
-    (6, AdminKind::RevokePermission),
-    (2, AdminKind::RoleDelete),
-    (4, AdminKind::RoleAdd),
-    (6, AdminKind::UserGet),
-    (3, AdminKind::RoleGet),
-    (2, AdminKind::UserList),
-    (1, AdminKind::AuthEnable),
+const CLIENT_ONLY_ADMIN: &[(u64, AdminOpKind)] = &[
+    (22, AdminOpKind::GrantRole),
+    (18, AdminOpKind::RevokeRole),
+    (10, AdminOpKind::ChangePassword),
+    (6, AdminOpKind::UserDelete),
+    (10, AdminOpKind::UserAdd),
+    (10, AdminOpKind::GrantPermission),
+    (6, AdminOpKind::RevokePermission),
+    (2, AdminOpKind::RoleDelete),
+    (4, AdminOpKind::RoleAdd),
+    (6, AdminOpKind::UserGet),
+    (3, AdminOpKind::RoleGet),
+    (2, AdminOpKind::UserList),
+    (1, AdminOpKind::AuthEnable),
 ];
 
-const CLIENT_ONLY_DATA: &[(u64, DataKind)] = &[
-    (1, DataKind::Delete(50)),
-    (1, DataKind::UpdateTxn),
-    (1, DataKind::Range { limit: 0 }),
-    (9, DataKind::Get),
-    (8, DataKind::Put { prev_kv: false }),
+const CLIENT_ONLY_DATA: &[(u64, KeyValueOpKind)] = &[
+    (1, KeyValueOpKind::Delete(50)),
+    (1, KeyValueOpKind::UpdateTxn),
+    (1, KeyValueOpKind::Range { limit: 0 }),
+    (9, KeyValueOpKind::Get),
+    (8, KeyValueOpKind::Put { prev_kv: false }),
 ];
 
-const FAULTS_ADMIN: &[(u64, AdminKind)] = &[
-    (10, AdminKind::ChangePassword),
-    (10, AdminKind::UserAdd),
-    (3, AdminKind::UserDelete),
-    (10, AdminKind::GrantRole),
-    (10, AdminKind::RevokeRole),
-    (10, AdminKind::RoleAdd),
-    (3, AdminKind::RoleDelete),
-    (2, AdminKind::AuthDisable),
-    (20, AdminKind::AuthEnable),
-    (10, AdminKind::UserGet),
-    (10, AdminKind::RoleGet),
-    (5, AdminKind::UserList),
-    (5, AdminKind::RoleList),
-    (12, AdminKind::GrantPermission),
-    (8, AdminKind::RevokePermission),
+const FAULTS_ADMIN: &[(u64, AdminOpKind)] = &[
+    (10, AdminOpKind::ChangePassword),
+    (10, AdminOpKind::UserAdd),
+    (3, AdminOpKind::UserDelete),
+    (10, AdminOpKind::GrantRole),
+    (10, AdminOpKind::RevokeRole),
+    (10, AdminOpKind::RoleAdd),
+    (3, AdminOpKind::RoleDelete),
+    (2, AdminOpKind::AuthDisable),
+    (20, AdminOpKind::AuthEnable),
+    (10, AdminOpKind::UserGet),
+    (10, AdminOpKind::RoleGet),
+    (5, AdminOpKind::UserList),
+    (5, AdminOpKind::RoleList),
+    (12, AdminOpKind::GrantPermission),
+    (8, AdminOpKind::RevokePermission),
 ];
 
-const FAULTS_DATA: &[(u64, DataKind)] = &[
-    (1, DataKind::Delete(100)),
-    (1, DataKind::ValueTxn),
-    (1, DataKind::SerializableGet),
-    (1, DataKind::HistoricalRange),
-    (2, DataKind::Get),
-    (2, DataKind::Put { prev_kv: true }),
+const FAULTS_DATA: &[(u64, KeyValueOpKind)] = &[
+    (1, KeyValueOpKind::Delete(100)),
+    (1, KeyValueOpKind::ValueTxn),
+    (1, KeyValueOpKind::SerializableGet),
+    (1, KeyValueOpKind::HistoricalRange),
+    (2, KeyValueOpKind::Get),
+    (2, KeyValueOpKind::Put { prev_kv: true }),
 ];

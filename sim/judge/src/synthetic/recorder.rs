@@ -9,7 +9,7 @@ pub(super) const MEMBERS: u64 = 3;
 
 /// Collects the events of a generated history and keeps its virtual time.
 #[derive(Default)]
-pub(super) struct Recorder {
+pub(super) struct SyntheticHistoryRecorder {
     /// Current virtual time, in microseconds.
     pub(super) now_us: u64,
     /// Call numbers in the order in which the fake cluster executed the calls. It has all answered calls, and those
@@ -19,12 +19,12 @@ pub(super) struct Recorder {
     is_client_only: bool,
 }
 
-impl Recorder {
+impl SyntheticHistoryRecorder {
     /// Creates a recorder, which drops the members' events if `is_client_only` is set.
-    pub(super) fn new(is_client_only: bool) -> Recorder {
-        Recorder {
+    pub(super) fn new(is_client_only: bool) -> SyntheticHistoryRecorder {
+        SyntheticHistoryRecorder {
             is_client_only,
-            ..Recorder::default()
+            ..SyntheticHistoryRecorder::default()
         }
     }
 

@@ -1,7 +1,7 @@
 //! Schedules the calls of concurrent clients, their processing in the fake cluster, and faults, in virtual time. Each
 //! client waits for one call at a time, but a call that timed out may still take effect later.
 
-use super::call::{CallStage, FakeCall};
+use super::call::{CallProcessingStage, FakeCall};
 use super::client::FakeClients;
 use super::cluster::FakeCluster;
 use super::operations::choose_weighted;
@@ -17,7 +17,7 @@ const LATE_FACTOR: u64 = 20;
 
 /// An action that the history generator has scheduled for a point in virtual time.
 #[derive(Clone, Copy)]
-enum Step {
+enum ScheduledAction {
     /// The client with this index sends its next call.
     Send(usize),
     /// The call with this number moves to its next processing stage, such as from proposed to committed.
@@ -29,25 +29,25 @@ enum Step {
 }
 
 #[derive(Clone, Copy)]
-enum FaultKind {
+enum SyntheticFaultKind {
     TogglePause,
     Restart,
     TokenEntry,
 }
 
-const FAULT_WEIGHTS: &[(u64, FaultKind)] = &[
-    (4, FaultKind::TogglePause),
-    (1, FaultKind::Restart),
-    (6, FaultKind::TokenEntry),
+const FAULT_WEIGHTS: &[(u64, SyntheticFaultKind)] = &[
+    (4, SyntheticFaultKind::TogglePause),
+    (1, SyntheticFaultKind::Restart),
+    (6, SyntheticFaultKind::TokenEntry),
 ];
 
-struct Scheduler<'a> {
+struct CallScheduler<'a> {
     options: &'a GeneratorOptions,
     rng: Rng,
     cluster: FakeCluster<'a>,
     clients: FakeClients<'a>,
     /// Scheduled actions, ordered by time in microseconds and then by order of insertion.
-    queue: BTreeMap<(u64, u64), Step>,
+    queue: BTreeMap<(u64, u64), ScheduledAction>,
     steps_queued: u64,
     /// Calls that have not returned, or that may still take effect.
     calls: BTreeMap<u64, FakeCall>,
@@ -61,7 +61,7 @@ struct Scheduler<'a> {
 /// Generates the history for a seed. Also returns the order in which the fake cluster executed the calls, including
 /// those that took effect although their response was lost.
 pub(crate) fn generate_with(seed: u64, options: &GeneratorOptions) -> (History, Vec<u64>) {
-    let mut scheduler = Scheduler {
+    let mut scheduler = CallScheduler {
         options,
         rng: Rng(seed),
         cluster: FakeCluster::start(options, Rng(!seed)),
@@ -81,12 +81,12 @@ pub(crate) fn generate_with(seed: u64, options: &GeneratorOptions) -> (History, 
         .finish(seed, options.token_rules.unwrap_or_default())
 }
 
-impl Scheduler<'_> {
+impl CallScheduler<'_> {
     /// Executes the setup calls one after another, and schedules each client's first call and the first fault.
     fn set_up(&mut self) {
         for op in self.clients.setup_ops() {
             let mut call = self.invoke(0, None, op, false);
-            while call.stage != CallStage::Answered {
+            while call.stage != CallProcessingStage::Answered {
                 call.advance(&mut self.cluster);
             }
             self.respond(0, call);
@@ -94,7 +94,7 @@ impl Scheduler<'_> {
         self.cluster.resume_all();
         for client in 0..self.clients.start(&mut self.rng) {
             let wait_us = self.rng.below(10_000);
-            self.schedule(wait_us, Step::Send(client));
+            self.schedule(wait_us, ScheduledAction::Send(client));
         }
         self.schedule_fault();
     }
@@ -107,17 +107,17 @@ impl Scheduler<'_> {
             }
             self.cluster.recorder.now_us = at_us;
             match step {
-                Step::Send(_) if has_sent_all => {}
-                Step::Send(client) => self.send(client),
-                Step::Advance(number) => self.advance(number),
-                Step::Return(number) => self.try_return(number),
-                Step::Fault if has_sent_all => self.cluster.resume_all(),
-                Step::Fault => self.inject_fault(),
+                ScheduledAction::Send(_) if has_sent_all => {}
+                ScheduledAction::Send(client) => self.send(client),
+                ScheduledAction::Advance(number) => self.advance(number),
+                ScheduledAction::Return(number) => self.try_return(number),
+                ScheduledAction::Fault if has_sent_all => self.cluster.resume_all(),
+                ScheduledAction::Fault => self.inject_fault(),
             }
         }
     }
 
-    fn schedule(&mut self, wait_us: u64, step: Step) {
+    fn schedule(&mut self, wait_us: u64, step: ScheduledAction) {
         self.steps_queued += 1;
         let at_us = self.cluster.recorder.now_us + wait_us;
         self.queue.insert((at_us, self.steps_queued), step);
@@ -152,7 +152,7 @@ impl Scheduler<'_> {
             token,
             op,
             is_token_ignored: false,
-            stage: CallStage::Sent,
+            stage: CallProcessingStage::Sent,
             is_lost,
             response: None,
         }
@@ -177,12 +177,12 @@ impl Scheduler<'_> {
         if !is_lost || self.rng.chance(70) {
             let is_late = is_lost && self.rng.chance(30);
             let factor = if is_late { LATE_FACTOR } else { 1 };
-            self.schedule(request_us * factor, Step::Advance(number));
+            self.schedule(request_us * factor, ScheduledAction::Advance(number));
         }
         // The additional stages let a timeout hit a call in any stage.
         let timeout_us = if is_lost { self.stages_us(2) } else { 0 };
         let return_us = request_us + self.latency_us() + timeout_us + 1;
-        self.schedule(return_us, Step::Return(number));
+        self.schedule(return_us, ScheduledAction::Return(number));
     }
 
     /// Moves a call to its next processing stage, such as from proposed to committed. If `stage_us` is 0, the call
@@ -191,19 +191,19 @@ impl Scheduler<'_> {
         let Some(call) = self.calls.get_mut(&number) else {
             return;
         };
-        let was_proposed = matches!(call.stage, CallStage::Proposed { .. });
+        let was_proposed = matches!(call.stage, CallProcessingStage::Proposed { .. });
         call.advance(&mut self.cluster);
         let is_abandoned = !self.waiting.contains_key(&number);
-        if is_abandoned && (was_proposed || call.stage == CallStage::Answered) {
+        if is_abandoned && (was_proposed || call.stage == CallProcessingStage::Answered) {
             self.calls.remove(&number);
-        } else if call.stage != CallStage::Answered {
+        } else if call.stage != CallProcessingStage::Answered {
             if self.options.stage_us == 0 {
                 return self.advance(number);
             }
-            let is_proposed = matches!(call.stage, CallStage::Proposed { .. });
+            let is_proposed = matches!(call.stage, CallProcessingStage::Proposed { .. });
             let is_late = call.is_lost && is_proposed && self.cluster.rng.chance(50);
             let wait_us = 1 + self.stages_us(if is_late { LATE_FACTOR } else { 1 });
-            self.schedule(wait_us, Step::Advance(number));
+            self.schedule(wait_us, ScheduledAction::Advance(number));
         }
     }
 
@@ -214,18 +214,18 @@ impl Scheduler<'_> {
             return; // A restart has already ended the call.
         };
         let call = &self.calls[&number];
-        if call.stage == CallStage::Answered {
+        if call.stage == CallProcessingStage::Answered {
             let call = self.calls.remove(&number).expect("the call was just found");
             self.respond(client, call);
         } else if call.is_lost {
             self.cluster.recorder.push_return(number, None);
         } else {
             let wait_us = 1 + self.stages_us(1);
-            return self.schedule(wait_us, Step::Return(number));
+            return self.schedule(wait_us, ScheduledAction::Return(number));
         }
         self.waiting.remove(&number);
         let wait_us = self.rng.below(4_000);
-        self.schedule(wait_us, Step::Send(client));
+        self.schedule(wait_us, ScheduledAction::Send(client));
     }
 
     /// Delivers an answered call's response, unless it is lost.
@@ -241,16 +241,16 @@ impl Scheduler<'_> {
     fn schedule_fault(&mut self) {
         if let Some(most_us) = self.options.fault_us {
             let wait_us = self.cluster.rng.between(1, most_us);
-            self.schedule(wait_us, Step::Fault);
+            self.schedule(wait_us, ScheduledAction::Fault);
         }
     }
 
     fn inject_fault(&mut self) {
         let member = self.cluster.rng.between(1, MEMBERS);
         match choose_weighted(&mut self.cluster.rng, FAULT_WEIGHTS) {
-            FaultKind::TogglePause => self.cluster.toggle_pause(member),
-            FaultKind::Restart => self.restart(member),
-            FaultKind::TokenEntry => {
+            SyntheticFaultKind::TogglePause => self.cluster.toggle_pause(member),
+            SyntheticFaultKind::Restart => self.restart(member),
+            SyntheticFaultKind::TokenEntry => {
                 if let Some(login) = self.clients.recent_token(&mut self.cluster.rng) {
                     self.cluster.commit_token_entry(login);
                 }
@@ -267,7 +267,7 @@ impl Scheduler<'_> {
             call.is_lost = true;
             numbers.push((
                 call.number,
-                matches!(call.stage, CallStage::Proposed { .. }),
+                matches!(call.stage, CallProcessingStage::Proposed { .. }),
             ));
         }
         for (number, is_proposed) in numbers {

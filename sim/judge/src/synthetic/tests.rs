@@ -23,7 +23,7 @@ fn generated_history_passes_the_checker() {
 }
 
 #[test]
-fn one_flipped_decision_among_thousands_is_found() {
+fn checker_finds_one_wrong_auth_decision_among_thousands() {
     let original = generate(20_000, 2);
     for (from, to) in [("ok", "permission denied"), ("permission denied", "ok")] {
         let mut history = original.clone();
@@ -54,7 +54,7 @@ fn one_flipped_decision_among_thousands_is_found() {
 }
 
 #[test]
-fn one_flipped_read_response_among_thousands_is_found() {
+fn checker_finds_one_wrongly_denied_read_among_thousands() {
     let mut history = generate(20_000, 3);
     let is_read = |event: &Event| {
         matches!(&event.what, What::Return { outcome: Outcome::Ok(reply), .. }

@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 /// A known cause of wrong v2 responses. The diagnosis tries to rule out the variants in the order of their declaration,
 /// which starts with those that need the most conditions to occur.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Anomaly {
+pub(super) enum V2Anomaly {
     LostChange,
     TornCheck,
     StaleAuthSetting,
@@ -22,44 +22,44 @@ pub(super) enum Anomaly {
     StaleReadPermission,
 }
 
-impl Anomaly {
-    pub(super) const ALL: [Anomaly; 9] = [
-        Anomaly::LostChange,
-        Anomaly::TornCheck,
-        Anomaly::StaleAuthSetting,
-        Anomaly::OldPassword,
-        Anomaly::StaleValue,
-        Anomaly::StaleRefusal,
-        Anomaly::WatchAfterRevocation,
-        Anomaly::StaleWritePermission,
-        Anomaly::StaleReadPermission,
+impl V2Anomaly {
+    pub(super) const ALL: [V2Anomaly; 9] = [
+        V2Anomaly::LostChange,
+        V2Anomaly::TornCheck,
+        V2Anomaly::StaleAuthSetting,
+        V2Anomaly::OldPassword,
+        V2Anomaly::StaleValue,
+        V2Anomaly::StaleRefusal,
+        V2Anomaly::WatchAfterRevocation,
+        V2Anomaly::StaleWritePermission,
+        V2Anomaly::StaleReadPermission,
     ];
 
     /// Returns the description of the anomaly for a verdict.
     pub(super) fn description(self) -> &'static str {
         match self {
-            Anomaly::LostChange => {
+            V2Anomaly::LostChange => {
                 "a change of a user or a role was overwritten by a concurrent one"
             }
-            Anomaly::TornCheck => {
+            V2Anomaly::TornCheck => {
                 "a check combined a user's roles and their permissions from different states"
             }
-            Anomaly::StaleAuthSetting => "a member used an outdated auth setting or guest role",
-            Anomaly::OldPassword => "a member used an outdated password",
-            Anomaly::StaleValue => "a member returned a value that had been replaced",
-            Anomaly::StaleRefusal => {
+            V2Anomaly::StaleAuthSetting => "a member used an outdated auth setting or guest role",
+            V2Anomaly::OldPassword => "a member used an outdated password",
+            V2Anomaly::StaleValue => "a member returned a value that had been replaced",
+            V2Anomaly::StaleRefusal => {
                 "a member refused a change because it had not applied an earlier one"
             }
-            Anomaly::WatchAfterRevocation => "a watch continued after its permission was revoked",
-            Anomaly::StaleWritePermission => "a write was decided by outdated permissions",
-            Anomaly::StaleReadPermission => "a read was decided by outdated permissions",
+            V2Anomaly::WatchAfterRevocation => "a watch continued after its permission was revoked",
+            V2Anomaly::StaleWritePermission => "a write was decided by outdated permissions",
+            V2Anomaly::StaleReadPermission => "a read was decided by outdated permissions",
         }
     }
 }
 
 /// Kinds of wrong v2 behaviour that the model temporarily accepts, to test whether they explain a violation.
 #[derive(Default)]
-pub(super) struct ToleratedAnomalies(pub(super) BTreeSet<Anomaly>);
+pub(super) struct ToleratedAnomalies(pub(super) BTreeSet<V2Anomaly>);
 
 impl ToleratedAnomalies {
     /// Handles a call whose response, `answer`, differs from the correct one, `expected`. Returns the state after the
@@ -78,10 +78,10 @@ impl ToleratedAnomalies {
             if is_denied {
                 return Some(state.clone());
             }
-            let is_stale = cause != Anomaly::LostChange;
+            let is_stale = cause != V2Anomaly::LostChange;
             return execute_permitted(state, call, answer, is_stale);
         }
-        let stale = self.0.contains(&Anomaly::StaleValue);
+        let stale = self.0.contains(&V2Anomaly::StaleValue);
         if stale && answer.is_some() && answer != Some(expected) && call.request.is_read() {
             return execute_permitted(state, call, answer, true);
         }
@@ -93,7 +93,7 @@ impl ToleratedAnomalies {
             stale_state.execute(&call.request).is_none()
         };
         let refused =
-            self.0.contains(&Anomaly::StaleRefusal) && answer == Some(&V2Response::Refused);
+            self.0.contains(&V2Anomaly::StaleRefusal) && answer == Some(&V2Response::Refused);
         if refused && !call.request.is_read() {
             let mut stale_views = state.auth_history.stale_states(call.context.as_ref()?);
             if stale_views.any(refuses) {
@@ -101,7 +101,7 @@ impl ToleratedAnomalies {
             }
         }
         // A lost change can alter whether a later change is valid.
-        let is_lost = self.0.contains(&Anomaly::LostChange)
+        let is_lost = self.0.contains(&V2Anomaly::LostChange)
             && state
                 .auth_history
                 .with_uncertain_grants(&state.auth, true)
@@ -116,7 +116,7 @@ impl ToleratedAnomalies {
     }
 
     /// Returns a tolerated anomaly that would make a member permit the call (if `permits` is true) or deny it.
-    fn cause(&self, state: &V2State, call: &V2Call, permits: bool) -> Option<Anomaly> {
+    fn cause(&self, state: &V2State, call: &V2Call, permits: bool) -> Option<V2Anomaly> {
         let context = call.context.as_ref()?;
         let stale_views: Vec<&V2Auth> = state.auth_history.stale_states(context).collect();
         let cause_in = |auth: &&V2Auth| {
@@ -135,31 +135,31 @@ impl ToleratedAnomalies {
                 newer(at).any(|newer| newer.allows(&access, &call.request) == permits)
             })
         };
-        if self.0.contains(&Anomaly::TornCheck) && is_torn() {
-            return Some(Anomaly::TornCheck);
+        if self.0.contains(&V2Anomaly::TornCheck) && is_torn() {
+            return Some(V2Anomaly::TornCheck);
         }
         let uncertain = state
             .auth_history
             .with_uncertain_grants(&state.auth, permits);
         let is_lost = uncertain.is_some_and(|auth| auth.permits(call) == permits);
-        (self.0.contains(&Anomaly::LostChange) && is_lost).then_some(Anomaly::LostChange)
+        (self.0.contains(&V2Anomaly::LostChange) && is_lost).then_some(V2Anomaly::LostChange)
     }
 }
 
 /// Returns the kind of anomaly that occurs if a member authorises the call using the outdated auth state `before`
 /// instead of the current state `now`.
-fn classify_staleness(before: &V2Auth, now: &V2Auth, call: &V2Call) -> Anomaly {
+fn classify_staleness(before: &V2Auth, now: &V2Auth, call: &V2Call) -> V2Anomaly {
     let password = |auth: &V2Auth| auth.users.get(&call.user).map(|user| user.password.clone());
     let passwords = password(before).zip(password(now));
     if before.enabled != now.enabled || call.user.is_empty() {
-        Anomaly::StaleAuthSetting
+        V2Anomaly::StaleAuthSetting
     } else if passwords.is_some_and(|(before, now)| before != now) {
-        Anomaly::OldPassword
+        V2Anomaly::OldPassword
     } else {
         match call.request {
-            V2Ask::Get { .. } => Anomaly::StaleReadPermission,
-            V2Ask::Watch { .. } => Anomaly::WatchAfterRevocation,
-            _ => Anomaly::StaleWritePermission,
+            V2Ask::Get { .. } => V2Anomaly::StaleReadPermission,
+            V2Ask::Watch { .. } => V2Anomaly::WatchAfterRevocation,
+            _ => V2Anomaly::StaleWritePermission,
         }
     }
 }

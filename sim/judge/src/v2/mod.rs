@@ -25,7 +25,7 @@ use std::collections::BTreeMap;
 const PROPERTY: &str = "P20";
 
 /// A history split into its v2 calls and all other events.
-pub(crate) struct SplitHistory {
+pub(crate) struct V2SplitHistory {
     calls: Calls<V2Model>,
     /// The v2 calls, each annotated with the changes of users and roles that had completed before it was sent.
     calls_with_context: Calls<V2Model>,
@@ -36,7 +36,7 @@ pub(crate) struct SplitHistory {
 }
 
 /// Separates the v2 calls from the rest of a history. Returns `None` if there are no v2 calls.
-pub(crate) fn split(history: &History) -> Option<SplitHistory> {
+pub(crate) fn split(history: &History) -> Option<V2SplitHistory> {
     let is_v2 = |event: &&Event| match &event.what {
         What::Invoke { op, .. } => matches!(**op, Op::V2 { .. }),
         _ => false,
@@ -63,7 +63,7 @@ pub(crate) fn split(history: &History) -> Option<SplitHistory> {
         header,
         events: rest,
     };
-    Some(SplitHistory {
+    Some(V2SplitHistory {
         calls: read(history, false),
         calls_with_context: read(history, true),
         members,
@@ -169,7 +169,7 @@ fn answer(outcome: &Outcome) -> Option<V2Response> {
     }
 }
 
-impl SplitHistory {
+impl V2SplitHistory {
     /// Checks that the v2 calls are linearizable. For a violation, the verdict names the known causes that explain it,
     /// such as an outdated password.
     pub(crate) fn check_v2(&self) -> Verdict {

@@ -221,7 +221,7 @@ fn root(member: u64, request: V2Ask) -> (u64, TestCall) {
 }
 
 #[test]
-fn stale_member_anomalies_are_named_in_the_verdict() {
+fn verdict_names_the_cause_when_a_member_uses_stale_data() {
     let watch = V2Ask::Watch { key: "/s".into() };
     let password = || V2Ask::User {
         name: "bob".into(),
@@ -277,7 +277,7 @@ fn stale_member_anomalies_are_named_in_the_verdict() {
 }
 
 #[test]
-fn stale_auth_setting_lost_change_and_torn_check_are_named() {
+fn verdict_names_stale_auth_flag_lost_update_and_non_atomic_check() {
     let no_guests = V2Ask::RoleDelete {
         role: "guest".into(),
     };
@@ -311,7 +311,7 @@ fn stale_auth_setting_lost_change_and_torn_check_are_named() {
 
 /// The member that gives the wrong response had itself acknowledged the revocation, so stale data cannot be the cause.
 #[test]
-fn violation_without_a_known_cause_names_no_anomaly() {
+fn verdict_names_no_cause_if_no_known_anomaly_explains_the_violation() {
     let mut calls = auth_setup();
     calls.extend([("root:p1", revoke(), ""), ("bob:p1", get(), "one")]);
     let verdict = split(&history(calls)).unwrap().check_v2();

@@ -74,7 +74,7 @@ fn check_history(name: &str, text: &[u8]) -> (Recording, Verdict) {
 }
 
 #[test]
-fn each_example_gets_its_expected_verdict() {
+fn each_example_history_gets_its_expected_verdict() {
     for (name, format, object, fragment) in EXAMPLES {
         let text = std::fs::read(folder().join(name)).unwrap();
         let (recording, verdict) = check_history(name, &text);
@@ -133,7 +133,7 @@ fn line_endings_whitespace_and_byte_order_mark_do_not_change_verdicts() {
 }
 
 #[test]
-fn histories_of_other_checkers_get_their_known_verdicts() {
+fn histories_from_other_checkers_get_the_same_verdicts_here() {
     let Some(folder) = std::env::var_os("GATEHOUSE_HISTORIES").map(PathBuf::from) else {
         // Write directly to stderr, bypassing the test harness's capture, so that the skip is visible.
         let notice = "skipped: GATEHOUSE_HISTORIES is not set to a folder with histories of other checkers\n";

@@ -4,12 +4,12 @@ use super::result_handler::{FuzzResultHandler, report_run};
 use super::run::RunReporter;
 use super::{CommandError, ExitStatus};
 use crate::cli::args::{FuzzArgs, SEEDS_MAX, SeedSequence};
-use crate::cli::checked_args::CheckedArgs;
+use crate::cli::checked_args::ValidatedArgs;
 use crate::cli::interrupt::InterruptFlag;
 use crate::cli::progress::print_stderr;
 use crate::cli::results_file::{ResultsFile, StoredRunResult};
 use gatehouse::planted::Bug;
-use gatehouse_sim::fuzz::{self, Profile};
+use gatehouse_sim::fuzz::{self, FuzzProfile};
 use gatehouse_sim::run::{COMMIT, RunSpec, run_each};
 use std::io::Write;
 use std::ops::ControlFlow;
@@ -33,7 +33,7 @@ impl FuzzArgs {
     }
 
     /// Returns the path of the results file for this `fuzz` invocation.
-    fn results_path(&self, args: &CheckedArgs) -> PathBuf {
+    fn results_path(&self, args: &ValidatedArgs) -> PathBuf {
         let shard = self.shard.map(|shard| format!("-{shard}"));
         let shard = shard.unwrap_or_default();
         let name = format!("fuzz-{}{shard}.runs.jsonl", self.profile.name());
@@ -45,7 +45,7 @@ impl FuzzArgs {
     fn open_results<W: Write>(
         &self,
         seeds: SeedSequence,
-        args: &CheckedArgs,
+        args: &ValidatedArgs,
         report: &mut RunReporter<'_, W>,
     ) -> Result<(Option<ResultsFile>, Vec<StoredRunResult>), CommandError> {
         if !args.bugs.is_empty() || args.backwards {
@@ -98,7 +98,7 @@ impl FuzzArgs {
 /// Returns an error if the arguments are invalid, or if stdout or the report directory cannot be written.
 pub(crate) fn execute(
     session: &FuzzArgs,
-    args: &CheckedArgs,
+    args: &ValidatedArgs,
     out: &mut impl Write,
 ) -> Result<ExitStatus, CommandError> {
     let seeds = session.seed_sequence()?;
@@ -173,9 +173,9 @@ pub(crate) fn execute(
 /// # Errors
 /// Returns an error if stdout or the report directory cannot be written.
 pub(crate) fn run_seed(
-    profile: Profile,
+    profile: FuzzProfile,
     seed: u64,
-    args: &CheckedArgs,
+    args: &ValidatedArgs,
     out: &mut impl Write,
 ) -> Result<ExitStatus, CommandError> {
     let bugs = args.bug_runs();
@@ -194,7 +194,7 @@ pub(crate) fn run_seed(
     report.finish()
 }
 
-fn run_spec(profile: Profile, seed: u64, bug: Option<Bug>, args: &CheckedArgs) -> RunSpec {
+fn run_spec(profile: FuzzProfile, seed: u64, bug: Option<Bug>, args: &ValidatedArgs) -> RunSpec {
     RunSpec {
         plan: Arc::new(fuzz::plan(profile, seed)),
         seed,
@@ -205,7 +205,7 @@ fn run_spec(profile: Profile, seed: u64, bug: Option<Bug>, args: &CheckedArgs) -
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cli::args::{Args, Command};
+    use crate::cli::args::{SimulatorArgs, SimulatorCommand};
     use clap::Parser as _;
 
     #[test]
@@ -214,9 +214,9 @@ mod tests {
         let report = directory.path().join("report");
         let line = "gatehouse-sim fuzz --seeds 1..3 --shard 4/4 --report";
         let line = line.split(' ').chain(report.to_str());
-        let args = Args::try_parse_from(line).unwrap();
-        let checked = CheckedArgs::new(&args.options()).unwrap();
-        let Some(Command::Fuzz(session)) = args.command else {
+        let args = SimulatorArgs::try_parse_from(line).unwrap();
+        let checked = ValidatedArgs::new(&args.options()).unwrap();
+        let Some(SimulatorCommand::Fuzz(session)) = args.command else {
             panic!("expected the fuzz command");
         };
         let mut out = Vec::new();

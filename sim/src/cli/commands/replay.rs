@@ -3,7 +3,7 @@
 use super::selection::{SelectedPlan, select_plan};
 use super::{CommandError, ExitStatus, fuzz, run};
 use crate::cli::args::{PlanArgs, SeedArgs};
-use crate::cli::checked_args::CheckedArgs;
+use crate::cli::checked_args::ValidatedArgs;
 use std::io::Write;
 
 /// Log filter for `replay --verbose`, used if no log level is set.
@@ -16,7 +16,7 @@ const VERBOSE_LOG_FILTER: &str = "warn,gatehouse=debug,gatehouse_sim=debug";
 pub(crate) fn execute(
     plan_args: &PlanArgs,
     verbose: bool,
-    mut args: CheckedArgs,
+    mut args: ValidatedArgs,
     out: &mut impl Write,
 ) -> Result<ExitStatus, CommandError> {
     if verbose && args.log.is_none() {

@@ -3,7 +3,7 @@
 //! writes a page for each history.
 
 use super::{CommandError, ExitStatus};
-use crate::cli::checked_args::CheckedArgs;
+use crate::cli::checked_args::ValidatedArgs;
 use crate::cli::file_error::with_path;
 use crate::cli::options::OutputFormat;
 use crate::cli::output::{ResultsTable, json_line};
@@ -25,7 +25,7 @@ const RESULTS_SUFFIX: &str = ".runs.jsonl";
 
 /// JSON output line for one HTML page.
 #[derive(Serialize)]
-struct PageLine<'p> {
+struct ReportPageJsonLine<'p> {
     scenario: &'p str,
     seed: u64,
     verdict: VerdictKind,
@@ -42,7 +42,7 @@ struct PageLine<'p> {
 /// Returns an error if the path holds neither a history nor fuzz results, or if the output cannot be written.
 pub(crate) fn execute(
     path: &Path,
-    args: &CheckedArgs,
+    args: &ValidatedArgs,
     out: &mut impl Write,
 ) -> Result<ExitStatus, CommandError> {
     if path.is_dir() {
@@ -60,7 +60,7 @@ fn report_history(
     file: &Path,
     history: &History,
     verdict: &Verdict,
-    args: &CheckedArgs,
+    args: &ValidatedArgs,
     out: &mut impl Write,
 ) -> Result<(), CommandError> {
     let page = write_page(file, history, verdict, args)?;
@@ -68,7 +68,7 @@ fn report_history(
     match args.format {
         OutputFormat::Json => json_line(
             out,
-            &PageLine {
+            &ReportPageJsonLine {
                 scenario: &header.scenario,
                 seed: header.seed,
                 verdict: verdict.kind,
@@ -95,7 +95,7 @@ fn write_page(
     file: &Path,
     history: &History,
     verdict: &Verdict,
-    args: &CheckedArgs,
+    args: &ValidatedArgs,
 ) -> io::Result<PathBuf> {
     let page = file.with_extension("html");
     // `shrink` and `fuzz` save the plan next to the history or among the scenarios.
@@ -112,12 +112,12 @@ fn write_page(
 }
 
 /// Returns the `replay` and `shrink` command lines for the run in `history`.
-fn replay_commands(history: &History, args: &CheckedArgs) -> Vec<String> {
+fn replay_commands(history: &History, args: &ValidatedArgs) -> Vec<String> {
     let header = &history.header;
     let bug = header.bug.as_ref().map(|slug| format!(" --bug {slug}"));
     let bug = bug.unwrap_or_default();
     let plan_args = match header.scenario.strip_prefix("fuzz-") {
-        Some(profile) if gatehouse_sim::fuzz::Profile::named(profile).is_some() => {
+        Some(profile) if gatehouse_sim::fuzz::FuzzProfile::named(profile).is_some() => {
             format!("{} --profile {profile}", header.seed)
         }
         _ if scenarios::named(&header.scenario).is_ok() => {
@@ -134,7 +134,7 @@ fn replay_commands(history: &History, args: &CheckedArgs) -> Vec<String> {
 /// Summarises the histories in a directory that has no fuzz results, and writes a page for each.
 fn summarise_histories(
     directory: &Path,
-    args: &CheckedArgs,
+    args: &ValidatedArgs,
     out: &mut impl Write,
 ) -> Result<ExitStatus, CommandError> {
     let files = files_with_suffix(directory, ".jsonl")?;
@@ -175,7 +175,7 @@ fn summarise_histories(
 /// Summarises the fuzz results of all shards in `directory`, or its histories if it has no fuzz results.
 fn summarise_directory(
     directory: &Path,
-    args: &CheckedArgs,
+    args: &ValidatedArgs,
     out: &mut impl Write,
 ) -> Result<ExitStatus, CommandError> {
     let mut runs = Vec::new();
@@ -229,7 +229,7 @@ fn summarise_directory(
 fn report_first_stored(
     directory: &Path,
     runs: &[&StoredRunResult],
-    args: &CheckedArgs,
+    args: &ValidatedArgs,
     out: &mut impl Write,
 ) -> Result<(), CommandError> {
     for run in runs {

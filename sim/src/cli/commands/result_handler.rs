@@ -5,12 +5,12 @@ use super::run::RunReporter;
 use super::shrink::{ShrinkOutcome, not_reproduced_message, shrink_and_save};
 use super::{CommandError, ExitStatus};
 use crate::cli::args::FuzzArgs;
-use crate::cli::checked_args::CheckedArgs;
+use crate::cli::checked_args::ValidatedArgs;
 use crate::cli::report_directory::write_plan;
 use crate::cli::results_file::ResultsFile;
 use gatehouse_judge::verdict::VerdictKind;
-use gatehouse_sim::fuzz::{self, Profile};
-use gatehouse_sim::run::Run;
+use gatehouse_sim::fuzz::{self, FuzzProfile};
+use gatehouse_sim::run::FinishedRun;
 use gatehouse_sim::shrink::{LONGEST, after, can_shrink};
 use std::collections::BTreeMap;
 use std::io::Write;
@@ -23,7 +23,7 @@ const SHRINKS_PER_PROPERTY_MAX: u32 = 3;
 /// Handler for the results of a fuzz session.
 pub(super) struct FuzzResultHandler<'s> {
     session: &'s FuzzArgs,
-    args: &'s CheckedArgs,
+    args: &'s ValidatedArgs,
     results: Option<ResultsFile>,
     /// Returns whether fuzzing should stop. The minimisation of a failing plan also polls this function, so that it
     /// does not delay the stop.
@@ -36,7 +36,7 @@ impl<'s> FuzzResultHandler<'s> {
     /// Creates a handler that has seen no results yet.
     pub(super) fn new(
         session: &'s FuzzArgs,
-        args: &'s CheckedArgs,
+        args: &'s ValidatedArgs,
         results: Option<ResultsFile>,
         should_stop: &'s dyn Fn() -> bool,
     ) -> FuzzResultHandler<'s> {
@@ -57,7 +57,7 @@ impl<'s> FuzzResultHandler<'s> {
     pub(super) fn handle<W: Write>(
         &mut self,
         report: &mut RunReporter<'_, W>,
-        run: &Run,
+        run: &FinishedRun,
     ) -> Result<(), CommandError> {
         let history = report_run(report, run, self.session.profile)?;
         // Record the result before minimising, so that the failure is not lost and a resumed session skips this seed
@@ -105,8 +105,8 @@ impl<'s> FuzzResultHandler<'s> {
 /// Returns an error if stdout or the report directory cannot be written.
 pub(super) fn report_run<W: Write>(
     report: &mut RunReporter<'_, W>,
-    run: &Run,
-    profile: Profile,
+    run: &FinishedRun,
+    profile: FuzzProfile,
 ) -> Result<Option<PathBuf>, CommandError> {
     let replay_args = format!("{} --profile {}", run.seed, profile.name());
     let history = report.add_run(run, &replay_args)?;
@@ -121,18 +121,18 @@ pub(super) fn report_run<W: Write>(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cli::args::{Args, Command};
+    use crate::cli::args::{SimulatorArgs, SimulatorCommand};
     use clap::Parser as _;
     use std::sync::Arc;
 
     #[test]
-    fn unreproducible_failure_is_recorded_with_its_original_plan() {
+    fn failure_that_does_not_reproduce_is_saved_with_its_unminimised_plan() {
         let directory = tempfile::tempdir().unwrap();
         let line = "gatehouse-sim fuzz --seed 1 --profile disk --report";
         let line = line.split(' ').chain(directory.path().to_str());
-        let args = Args::try_parse_from(line).unwrap();
-        let checked = CheckedArgs::new(&args.options()).unwrap();
-        let Some(Command::Fuzz(session)) = args.command else {
+        let args = SimulatorArgs::try_parse_from(line).unwrap();
+        let checked = ValidatedArgs::new(&args.options()).unwrap();
+        let Some(SimulatorCommand::Fuzz(session)) = args.command else {
             panic!("expected the fuzz command");
         };
         let plan = Arc::new(fuzz::plan(session.profile, 1));

@@ -2,7 +2,7 @@
 
 use super::{CommandError, ExitStatus};
 use crate::cli::args::SeedArgs;
-use crate::cli::checked_args::CheckedArgs;
+use crate::cli::checked_args::ValidatedArgs;
 use crate::cli::options::OutputFormat;
 use crate::cli::output::{ResultsTable, RunSummary, format_hash, json_run, print_explanation};
 use crate::cli::progress::{ProgressDisplay, print_stderr};
@@ -10,7 +10,7 @@ use crate::cli::report_directory::ReportDirectory;
 use gatehouse_judge::summary::Summary;
 use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_sim::plan::scenarios::{self, Scenario};
-use gatehouse_sim::run::{COMMIT, Run, RunSpec, run_all};
+use gatehouse_sim::run::{COMMIT, FinishedRun, RunSpec, run_all};
 use std::io::{self, Write};
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
@@ -40,7 +40,7 @@ pub(crate) fn seeds(seed_args: &SeedArgs, scenario: &Scenario) -> Vec<u64> {
 fn run_specs(
     scenarios: &[Scenario],
     seed_args: &SeedArgs,
-    args: &CheckedArgs,
+    args: &ValidatedArgs,
 ) -> Vec<(PathBuf, RunSpec)> {
     let mut work = Vec::new();
     for bug in args.bug_runs() {
@@ -66,7 +66,7 @@ fn run_specs(
 pub(crate) fn execute(
     files: &[PathBuf],
     seed_args: &SeedArgs,
-    args: &CheckedArgs,
+    args: &ValidatedArgs,
     out: &mut impl Write,
 ) -> Result<ExitStatus, CommandError> {
     execute_on(&scenarios(files)?, seed_args, args, out)
@@ -79,7 +79,7 @@ pub(crate) fn execute(
 pub(crate) fn execute_on(
     scenarios: &[Scenario],
     seed_args: &SeedArgs,
-    args: &CheckedArgs,
+    args: &ValidatedArgs,
     out: &mut impl Write,
 ) -> Result<ExitStatus, CommandError> {
     let mut work = run_specs(scenarios, seed_args, args);
@@ -113,7 +113,7 @@ pub(crate) fn execute_on(
 
 /// Prints and stores run results as they arrive, and summarises them at the end.
 pub(crate) struct RunReporter<'r, W: Write> {
-    args: &'r CheckedArgs,
+    args: &'r ValidatedArgs,
     out: &'r mut W,
     directory: ReportDirectory,
     table: ResultsTable,
@@ -132,7 +132,7 @@ impl<'r, W: Write> RunReporter<'r, W> {
     /// # Errors
     /// Returns an error if the report directory cannot be written.
     pub(crate) fn new(
-        args: &'r CheckedArgs,
+        args: &'r ValidatedArgs,
         runs: usize,
         time_limit: Option<Duration>,
         out: &'r mut W,
@@ -160,7 +160,7 @@ impl<'r, W: Write> RunReporter<'r, W> {
     /// Returns an error if stdout or the report directory cannot be written.
     pub(crate) fn add_run(
         &mut self,
-        run: &Run,
+        run: &FinishedRun,
         replay_args: &str,
     ) -> Result<Option<PathBuf>, CommandError> {
         let history = self.directory.store_if_needed(run)?;
@@ -269,10 +269,10 @@ impl<'r, W: Write> RunReporter<'r, W> {
 /// Prints a run's verdict and the command that replays it.
 fn describe_run(
     out: &mut impl Write,
-    run: &Run,
+    run: &FinishedRun,
     replay_args: &str,
     history: Option<&Path>,
-    args: &CheckedArgs,
+    args: &ValidatedArgs,
 ) -> io::Result<()> {
     let summary = Summary::new(&run.verdict, &run.history);
     writeln!(out, "{} seed {}: {summary}", run.scenario, run.seed)?;

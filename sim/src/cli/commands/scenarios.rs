@@ -1,7 +1,7 @@
 //! The `scenarios` command: lists the scenarios, or exports them as files to edit and run.
 
 use super::{CommandError, ExitStatus};
-use crate::cli::checked_args::CheckedArgs;
+use crate::cli::checked_args::ValidatedArgs;
 use crate::cli::file_error::with_path;
 use crate::cli::options::OutputFormat;
 use crate::cli::output::json_line;
@@ -13,7 +13,7 @@ use std::path::Path;
 
 /// JSON output line for one scenario.
 #[derive(Serialize)]
-struct ScenarioLine<'s> {
+struct ScenarioJsonLine<'s> {
     scenario: &'s str,
     why: &'s str,
     seeds: &'s [u64],
@@ -26,7 +26,7 @@ struct ScenarioLine<'s> {
 /// Returns an error if a scenario cannot be read or the output cannot be written.
 pub(crate) fn execute(
     export: Option<&Path>,
-    args: &CheckedArgs,
+    args: &ValidatedArgs,
     out: &mut impl Write,
 ) -> Result<ExitStatus, CommandError> {
     match export {
@@ -36,7 +36,7 @@ pub(crate) fn execute(
     Ok(ExitStatus::Expected)
 }
 
-fn list(args: &CheckedArgs, out: &mut impl Write) -> Result<(), CommandError> {
+fn list(args: &ValidatedArgs, out: &mut impl Write) -> Result<(), CommandError> {
     let scenarios = scenarios::all()?;
     let names = scenarios.iter().map(|scenario| scenario.plan.name.len());
     let width = names.max().unwrap_or_default();
@@ -46,7 +46,7 @@ fn list(args: &CheckedArgs, out: &mut impl Write) -> Result<(), CommandError> {
             OutputFormat::Text => writeln!(out, "{:width$}  {}", plan.name, plan.why)?,
             OutputFormat::Json => json_line(
                 out,
-                &ScenarioLine {
+                &ScenarioJsonLine {
                     scenario: &plan.name,
                     why: &plan.why,
                     seeds: &plan.seeds,
@@ -62,7 +62,7 @@ fn list(args: &CheckedArgs, out: &mut impl Write) -> Result<(), CommandError> {
 /// have edited it.
 fn export_to(
     directory: &Path,
-    args: &CheckedArgs,
+    args: &ValidatedArgs,
     out: &mut impl Write,
 ) -> Result<(), CommandError> {
     let texts = scenarios::texts()?;

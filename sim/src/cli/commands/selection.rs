@@ -2,7 +2,7 @@
 
 use super::CommandError;
 use crate::cli::args::PlanArgs;
-use gatehouse_sim::fuzz::Profile;
+use gatehouse_sim::fuzz::FuzzProfile;
 use gatehouse_sim::plan::scenarios::{self, Scenario};
 use std::path::{Path, PathBuf};
 
@@ -11,7 +11,7 @@ pub(crate) enum SelectedPlan {
     /// An existing plan, with the seed if one is known. The list holds the one scenario or plan file that was named.
     Scenarios(Vec<Scenario>, Option<u64>),
     /// A plan generated from a profile and a seed.
-    Generated(Profile, u64),
+    Generated(FuzzProfile, u64),
 }
 
 fn first_seed(scenario: &Scenario) -> u64 {
@@ -33,7 +33,7 @@ pub(crate) fn select_plan(plan_args: &PlanArgs) -> Result<SelectedPlan, CommandE
             Some(seed),
         )),
         (Ok(seed), None) => Ok(SelectedPlan::Generated(
-            plan_args.profile.unwrap_or(Profile::Default),
+            plan_args.profile.unwrap_or(FuzzProfile::Default),
             seed,
         )),
         (Err(_), Some(_)) => usage("--scenario requires a seed as the argument, not a plan file"),

@@ -3,7 +3,7 @@
 use super::selection::{SelectedPlan, select_plan};
 use super::{CommandError, ExitStatus};
 use crate::cli::args::PlanArgs;
-use crate::cli::checked_args::CheckedArgs;
+use crate::cli::checked_args::ValidatedArgs;
 use crate::cli::found_plans::{self, PlanDestination};
 use crate::cli::interrupt::InterruptFlag;
 use crate::cli::options::OutputFormat;
@@ -13,7 +13,7 @@ use crate::cli::report_directory::ReportDirectory;
 use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_sim::fuzz;
 use gatehouse_sim::plan::{Plan, scenarios};
-use gatehouse_sim::run::{Run, run};
+use gatehouse_sim::run::{FinishedRun, run};
 use gatehouse_sim::shrink::{LONGEST, MinimisedPlan, after, can_shrink, shrink};
 use serde::Serialize;
 use std::io::Write;
@@ -23,7 +23,7 @@ use std::time::{Duration, Instant};
 
 /// Summary of a minimised plan that was saved to a file. The `shrink` command prints it as text or as a JSON line.
 #[derive(Serialize)]
-pub(crate) struct SavedPlan {
+pub(crate) struct MinimisationSummary {
     scenario: String,
     seed: u64,
     verdict: VerdictKind,
@@ -43,7 +43,7 @@ pub(crate) struct SavedPlan {
 /// Outcome of an attempt to minimise a failing plan.
 pub(crate) enum ShrinkOutcome {
     /// The plan was minimised and saved.
-    Stored(SavedPlan),
+    Stored(MinimisationSummary),
     /// The failure did not reproduce. The original plan was saved at this path.
     NotReproduced(PathBuf),
 }
@@ -55,7 +55,7 @@ pub(crate) enum ShrinkOutcome {
 pub(crate) fn execute(
     plan_args: &PlanArgs,
     time_limit: Option<Duration>,
-    args: &CheckedArgs,
+    args: &ValidatedArgs,
     out: &mut impl Write,
 ) -> Result<ExitStatus, CommandError> {
     let (plan, seed) = match select_plan(plan_args)? {
@@ -110,8 +110,8 @@ pub(crate) fn execute(
 /// Returns an error if the plan or its history cannot be written.
 pub(crate) fn shrink_and_save(
     plan: &Plan,
-    failed: &Run,
-    args: &CheckedArgs,
+    failed: &FinishedRun,
+    args: &ValidatedArgs,
     should_stop: &dyn Fn() -> bool,
 ) -> Result<ShrinkOutcome, CommandError> {
     let start = Instant::now();
@@ -135,7 +135,7 @@ pub(crate) fn shrink_and_save(
     run.scenario.clone_from(&smaller.name);
     run.history.header.scenario.clone_from(&smaller.name);
     directory.store_if_needed(&run)?;
-    Ok(ShrinkOutcome::Stored(SavedPlan {
+    Ok(ShrinkOutcome::Stored(MinimisationSummary {
         scenario: run.scenario,
         seed: run.seed,
         verdict: run.verdict.kind,
@@ -152,7 +152,7 @@ pub(crate) fn shrink_and_save(
 }
 
 /// Returns the directories and file names under which the minimised plan may be saved, in order of preference.
-fn destinations(plan: &Plan, failed: &Run, args: &CheckedArgs) -> Vec<PlanDestination> {
+fn destinations(plan: &Plan, failed: &FinishedRun, args: &ValidatedArgs) -> Vec<PlanDestination> {
     let name = format!("{}-{}", plan.name, failed.seed);
     let bug = failed
         .bug
@@ -170,7 +170,7 @@ fn destinations(plan: &Plan, failed: &Run, args: &CheckedArgs) -> Vec<PlanDestin
 
 /// Returns the message for a failure that did not recur with the same plan and seed. This means that the simulator is
 /// nondeterministic, so its other results cannot be trusted either.
-pub(crate) fn not_reproduced_message(failed: &Run, plan_file: &Path) -> String {
+pub(crate) fn not_reproduced_message(failed: &FinishedRun, plan_file: &Path) -> String {
     format!(
         "{} seed {}: the failure did not repeat with the same plan and seed, so the run is nondeterministic; the \
          original plan is saved as {}",
@@ -180,9 +180,9 @@ pub(crate) fn not_reproduced_message(failed: &Run, plan_file: &Path) -> String {
     )
 }
 
-impl SavedPlan {
+impl MinimisationSummary {
     /// Formats the result for text output.
-    pub(crate) fn text(&self, args: &CheckedArgs) -> String {
+    pub(crate) fn text(&self, args: &ValidatedArgs) -> String {
         let bug = self.bug.map(|slug| format!(" --bug {slug}"));
         format!(
             "{}: {} steps reduced to {} steps and {} fault(s), in {} runs and {:.1} s\n    {}\n    again: {} replay {}{}",

@@ -4,10 +4,10 @@
 
 use super::{CommandError, ExitStatus};
 use crate::cli::args::SeedArgs;
-use crate::cli::checked_args::CheckedArgs;
+use crate::cli::checked_args::ValidatedArgs;
 use crate::cli::options::OutputFormat;
 use crate::cli::output::json_line;
-use gatehouse_sim::fuzz::Profile;
+use gatehouse_sim::fuzz::FuzzProfile;
 use serde::{Deserialize, Serialize};
 use std::ffi::OsString;
 use std::io::{self, Write};
@@ -16,7 +16,7 @@ use std::process::{Command, Stdio};
 
 /// Settings of one of the two child processes that the `twice` command compares. The two processes differ in every
 /// setting that must have no effect on a run.
-struct ChildConfig {
+struct ChildProcessConfig {
     name: &'static str,
     jobs: &'static str,
     /// Log filter of the child process. One child formats the log lines of every crate, which is the strictest test
@@ -27,14 +27,14 @@ struct ChildConfig {
     backwards: bool,
 }
 
-const CHILD_CONFIGS: [ChildConfig; 2] = [
-    ChildConfig {
+const CHILD_CONFIGS: [ChildProcessConfig; 2] = [
+    ChildProcessConfig {
         name: "one job, no log",
         jobs: "1",
         log: "off",
         backwards: false,
     },
-    ChildConfig {
+    ChildProcessConfig {
         name: "two jobs, full log, backwards",
         jobs: "2",
         log: "gatehouse=trace,trace",
@@ -61,9 +61,9 @@ struct ComparedRun {
 /// written.
 pub(crate) fn execute(
     files: &[PathBuf],
-    profile: Option<Profile>,
+    profile: Option<FuzzProfile>,
     seed_args: &SeedArgs,
-    args: &CheckedArgs,
+    args: &ValidatedArgs,
     out: &mut impl Write,
 ) -> Result<ExitStatus, CommandError> {
     let command_args: Vec<OsString> = if let Some(profile) = profile {
@@ -121,7 +121,7 @@ fn seed_arguments(seed_args: &SeedArgs) -> Vec<String> {
 fn run_children(
     command_args: &[OsString],
     seeds: &[String],
-    args: &CheckedArgs,
+    args: &ValidatedArgs,
     scratch: &ScratchDirectory,
 ) -> Result<[Vec<ComparedRun>; 2], CommandError> {
     let program = std::env::current_exe()?;
@@ -189,7 +189,7 @@ fn parse(stdout: &[u8]) -> Result<Vec<ComparedRun>, CommandError> {
 
 /// JSON output line for a run that differed between the two processes.
 #[derive(Serialize)]
-struct MismatchLine<'d> {
+struct NondeterministicRunLine<'d> {
     scenario: &'d str,
     seed: u64,
     verdict: &'static str,
@@ -201,13 +201,13 @@ struct MismatchLine<'d> {
 fn print_mismatch(
     one: &ComparedRun,
     other: &ComparedRun,
-    args: &CheckedArgs,
+    args: &ValidatedArgs,
     out: &mut impl Write,
 ) -> io::Result<()> {
     match args.format {
         OutputFormat::Json => json_line(
             out,
-            &MismatchLine {
+            &NondeterministicRunLine {
                 scenario: &one.scenario,
                 seed: one.seed,
                 verdict: "nondeterminism",
@@ -238,7 +238,7 @@ const CONTEXT_LINES: usize = 5;
 fn print_first_difference(
     line: &ComparedRun,
     command_args: &[OsString],
-    args: &CheckedArgs,
+    args: &ValidatedArgs,
     scratch: &ScratchDirectory,
     out: &mut impl Write,
 ) -> Result<(), CommandError> {

@@ -4,13 +4,13 @@
 //! in a power cut, because the state of a device is unknown after an error. A member whose store is corrupted beyond
 //! use is *out of service*: it stays down and is exempt from the liveness check.
 
-use super::Cluster;
+use super::SimulatedCluster;
 use gatehouse::platform::DiskOperation;
 use std::ops::Range;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-impl Cluster {
+impl SimulatedCluster {
     /// Cuts a member's power after `operations` more disk operations. Returns once the power is cut.
     pub(crate) async fn cut_power_after(&self, member: u64, operations: u64) {
         let server = self.server(member);
@@ -67,7 +67,7 @@ impl Cluster {
             .fault(format!("the disk of n{member} is wiped"));
     }
 
-    /// Boots a member whose disk was wiped by [`Cluster::lose_disk`].
+    /// Boots a member whose disk was wiped by [`SimulatedCluster::lose_disk`].
     pub(crate) fn boot_with_empty_disk(&self, member: u64) {
         self.recorder
             .fault(format!("restart n{member}, without data"));
@@ -87,7 +87,7 @@ impl Cluster {
         self.machine(member).disk().set_failing(operation, next);
     }
 
-    /// Undoes [`Cluster::fail_disk`], and reboots the member if an operation failed.
+    /// Undoes [`SimulatedCluster::fail_disk`], and reboots the member if an operation failed.
     pub(crate) fn clear_disk_errors(&self, member: u64, operation: DiskOperation) {
         self.recorder.fault(format!("disk of n{member} mended"));
         self.machine(member).disk().set_failing(operation, Some(0));
@@ -103,7 +103,7 @@ impl Cluster {
         self.machine(member).disk().set_room(Some(free_bytes));
     }
 
-    /// Undoes [`Cluster::fill_disk`], and reboots the member if a write failed.
+    /// Undoes [`SimulatedCluster::fill_disk`], and reboots the member if a write failed.
     pub(crate) fn restore_disk_space(&self, member: u64) {
         self.recorder
             .fault(format!("disk of n{member} has room again"));
@@ -111,13 +111,13 @@ impl Cluster {
         self.boot_if_failed(member);
     }
 
-    /// Blocks every sync on a member's disk until [`Cluster::unstall_disk`] is called.
+    /// Blocks every sync on a member's disk until [`SimulatedCluster::unstall_disk`] is called.
     pub(crate) fn stall_disk(&self, member: u64) {
         self.recorder.fault(format!("disk of n{member} stalls"));
         self.machine(member).disk().set_stalled(true);
     }
 
-    /// Undoes [`Cluster::stall_disk`], so that syncs complete again.
+    /// Undoes [`SimulatedCluster::stall_disk`], so that syncs complete again.
     pub(crate) fn unstall_disk(&self, member: u64) {
         self.recorder.fault(format!("disk of n{member} goes on"));
         self.machine(member).disk().set_stalled(false);
@@ -132,7 +132,7 @@ impl Cluster {
         self.machine(member).disk().set_latency(range);
     }
 
-    /// Undoes [`Cluster::slow_disk`] by restoring the normal sync latency.
+    /// Undoes [`SimulatedCluster::slow_disk`] by restoring the normal sync latency.
     pub(crate) fn restore_disk_latency(&self, member: u64) {
         self.recorder
             .fault(format!("disk of n{member} as fast as before"));

@@ -1,11 +1,11 @@
 //! The simulated cluster of a run: one machine per member, with a disk and a clock that survive reboots, and one
-//! machine for all clients. Every fault is injected through a method of [`Cluster`].
+//! machine for all clients. Every fault is injected through a method of [`SimulatedCluster`].
 
 mod costs;
 mod disks;
 
 use crate::run::credentials::{jwt, tls};
-use crate::run::recorder::{Outage, Recorder, StopReason};
+use crate::run::recorder::{ConnectivityOutage, HistoryRecorder, MemberStopReason};
 use gatehouse::config::{Config, CorruptionCheckConfig, ExtraConfig, Retention, V2Auth};
 use gatehouse::node::MemberError;
 use gatehouse::platform::{
@@ -13,7 +13,7 @@ use gatehouse::platform::{
 };
 use gatehouse::server::{Parts, ServerError, Tls, run_with};
 use gatehouse::state::{TokenLimits, Version};
-use gatehouse_clients::plan::{Fault, FaultKind, Plan, Span};
+use gatehouse_clients::plan::{Fault, FaultKind, Plan, RandomRange};
 use gatehouse_clients::rng::{Rng, RngPurpose};
 use gatehouse_judge::record::{self, What};
 use gatehouse_madsim::{CLIENT_PORT, Condition, KEEPALIVE, Machine, settings};
@@ -43,23 +43,23 @@ struct SimulatedMember {
 }
 
 /// The simulated machines of a run (one per member, one for all clients) and their network.
-pub(crate) struct Cluster {
+pub(crate) struct SimulatedCluster {
     handle: Handle,
     net: Arc<NetSim>,
     servers: Vec<SimulatedMember>,
     clients: NodeHandle,
-    recorder: Recorder,
-    latency: Span,
+    recorder: HistoryRecorder,
+    latency: RandomRange,
     loss: f64,
     /// Whether the offset and drift of each member's clock are recorded in the history. The checker needs them only for
     /// JWTs.
     records_clocks: bool,
 }
 
-impl Cluster {
+impl SimulatedCluster {
     /// Boots all initial members. Spare machines, which may be added to the cluster later, stay powered off. Must be
     /// called inside the simulation.
-    pub(crate) fn boot(plan: &Plan, seed: u64, recorder: &Recorder) -> Cluster {
+    pub(crate) fn boot(plan: &Plan, seed: u64, recorder: &HistoryRecorder) -> SimulatedCluster {
         let handle = Handle::current();
         let addresses: Vec<IpAddr> = (1..=plan.cluster.machines()).map(address).collect();
         costs::install(plan, seed, &addresses);
@@ -69,7 +69,7 @@ impl Cluster {
         let spares = (1..).zip(&servers);
         for (member, spare) in spares.filter(|(member, _)| *member > plan.cluster.members) {
             spare.machine.leave_off();
-            recorder.start_outage(Outage::DownOrPaused(member));
+            recorder.start_outage(ConnectivityOutage::DownOrPaused(member));
             spare.out_of_service.store(true, Ordering::Relaxed);
             spare.spare.store(true, Ordering::Relaxed);
         }
@@ -78,7 +78,7 @@ impl Cluster {
             .name("clients")
             .ip([10, 0, 1, 1].into())
             .build();
-        let cluster = Cluster {
+        let cluster = SimulatedCluster {
             handle,
             net: NetSim::current(),
             servers,
@@ -133,7 +133,8 @@ impl Cluster {
             return;
         }
         self.recorder.fault(format!("kill n{member}"));
-        self.recorder.start_outage(Outage::DownOrPaused(member));
+        self.recorder
+            .start_outage(ConnectivityOutage::DownOrPaused(member));
         machine.cut_power();
     }
 
@@ -145,11 +146,13 @@ impl Cluster {
             return;
         }
         if machine.condition() != Condition::Down {
-            self.recorder.start_outage(Outage::DownOrPaused(member));
+            self.recorder
+                .start_outage(ConnectivityOutage::DownOrPaused(member));
             machine.cut_power();
         }
         self.recorder.fault(format!("restart n{member}"));
-        self.recorder.end_outage(Outage::DownOrPaused(member));
+        self.recorder
+            .end_outage(ConnectivityOutage::DownOrPaused(member));
         machine.start();
     }
 
@@ -188,7 +191,8 @@ impl Cluster {
     pub(crate) fn pause(&self, member: u64) {
         if self.machine(member).pause() {
             self.recorder.fault(format!("pause n{member}"));
-            self.recorder.start_outage(Outage::DownOrPaused(member));
+            self.recorder
+                .start_outage(ConnectivityOutage::DownOrPaused(member));
         }
     }
 
@@ -196,41 +200,46 @@ impl Cluster {
     pub(crate) fn resume(&self, member: u64) {
         if self.machine(member).resume() {
             self.recorder.fault(format!("resume n{member}"));
-            self.recorder.end_outage(Outage::DownOrPaused(member));
+            self.recorder
+                .end_outage(ConnectivityOutage::DownOrPaused(member));
         }
     }
 
     /// Disconnects a member from all peers and clients.
     pub(crate) fn isolate(&self, member: u64) {
         self.recorder.fault(format!("isolate n{member}"));
-        self.recorder.start_outage(Outage::Isolated(member));
+        self.recorder
+            .start_outage(ConnectivityOutage::Isolated(member));
         self.net.clog_node(self.machine(member).node());
     }
 
     /// Reconnects a member that was isolated.
     pub(crate) fn rejoin(&self, member: u64) {
         self.recorder.fault(format!("rejoin n{member}"));
-        self.recorder.end_outage(Outage::Isolated(member));
+        self.recorder
+            .end_outage(ConnectivityOutage::Isolated(member));
         self.net.unclog_node(self.machine(member).node());
     }
 
     /// Blocks all traffic from member `from` to member `to`. No history event is written, because the caller records
     /// one event for the whole partition.
     pub(crate) fn cut_link(&self, from: u64, to: u64) {
-        self.recorder.start_outage(Outage::LinkCut(from, to));
+        self.recorder
+            .start_outage(ConnectivityOutage::LinkCut(from, to));
         self.net
             .clog_link(self.machine(from).node(), self.machine(to).node());
     }
 
     /// Unblocks traffic from member `from` to member `to`.
     pub(crate) fn restore_link(&self, from: u64, to: u64) {
-        self.recorder.end_outage(Outage::LinkCut(from, to));
+        self.recorder
+            .end_outage(ConnectivityOutage::LinkCut(from, to));
         self.net
             .unclog_link(self.machine(from).node(), self.machine(to).node());
     }
 
     /// Sets the latency of all network messages. `None` restores the plan's latency.
-    pub(crate) fn set_latency(&self, latency: Option<Span>) {
+    pub(crate) fn set_latency(&self, latency: Option<RandomRange>) {
         let latency = latency.unwrap_or(self.latency);
         self.net
             .update_config(|config| config.send_latency = latency_range(latency));
@@ -275,7 +284,8 @@ impl Cluster {
         let members = 1..=self.size();
         for member in members.clone() {
             self.net.unclog_node(self.machine(member).node());
-            self.recorder.end_outage(Outage::Isolated(member));
+            self.recorder
+                .end_outage(ConnectivityOutage::Isolated(member));
             for other in members.clone() {
                 self.restore_link(member, other);
             }
@@ -334,7 +344,7 @@ impl Cluster {
 }
 
 /// Converts an inclusive range of milliseconds to the half-open range that the network and disk simulators take.
-pub(crate) fn latency_range(span: Span) -> std::ops::Range<Duration> {
+pub(crate) fn latency_range(span: RandomRange) -> std::ops::Range<Duration> {
     Duration::from_millis(span.low)..Duration::from_millis(span.high) + Duration::from_micros(1)
 }
 
@@ -351,7 +361,7 @@ fn boot_member(
     plan: &Plan,
     seed: u64,
     member: u64,
-    recorder: &Recorder,
+    recorder: &HistoryRecorder,
 ) -> SimulatedMember {
     let disk = new_disk(plan, seed, member);
     let clock = SimClock::new();
@@ -436,9 +446,9 @@ fn record_exit(
     result: Result<(), ServerError>,
     disk: &SimDisk,
     out_of_service: &AtomicBool,
-    recorder: &Recorder,
+    recorder: &HistoryRecorder,
 ) {
-    recorder.start_outage(Outage::DownOrPaused(member));
+    recorder.start_outage(ConnectivityOutage::DownOrPaused(member));
     if matches!(result, Err(ServerError::Member(MemberError::Removed))) {
         out_of_service.store(true, Ordering::Relaxed);
         recorder.fault(format!("n{member} has left the cluster"));
@@ -450,18 +460,18 @@ fn record_exit(
     }
     let (stop, cause) = match result {
         Ok(()) => (
-            StopReason::Other,
+            MemberStopReason::Other,
             "the server exited without an error or a shutdown request".to_owned(),
         ),
-        Err(error) => (StopReason::of(&error), error.to_string()),
+        Err(error) => (MemberStopReason::of(&error), error.to_string()),
     };
     if disk.has_no_power() {
         // A real process would have died silently with the power. The task that cut the power is about to record the
         // fault.
-    } else if disk.is_rotten() && stop != StopReason::Other {
+    } else if disk.is_rotten() && stop != MemberStopReason::Other {
         out_of_service.store(true, Ordering::Relaxed);
         recorder.fault(format!("n{member} is lost, its store has rotted: {cause}"));
-    } else if disk.has_failed() && stop == StopReason::Disk {
+    } else if disk.has_failed() && stop == MemberStopReason::Disk {
         recorder.fault(format!("n{member} stopped for its disk: {cause}"));
     } else {
         recorder.unexpected_stop(member, stop, cause);

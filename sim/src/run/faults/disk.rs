@@ -1,7 +1,7 @@
 //! Injects disk faults. When a fault ends, it is undone and a member that stopped because of it is rebooted.
 
 use super::duration::{on_member, wait_for_end};
-use crate::run::cluster::{Cluster, latency_range};
+use crate::run::cluster::{SimulatedCluster, latency_range};
 use gatehouse::platform;
 use gatehouse_clients::plan::{DiskOperation, FaultKind};
 use gatehouse_clients::rng::Rng;
@@ -9,7 +9,7 @@ use std::time::Duration;
 
 /// Injects a disk fault on `member`, waits for `duration`, then undoes the fault. Other kinds of fault are ignored.
 pub(super) async fn inject(
-    cluster: &Cluster,
+    cluster: &SimulatedCluster,
     kind: &FaultKind,
     member: u64,
     duration: Option<Duration>,
@@ -36,7 +36,10 @@ pub(super) async fn inject(
             }
         }
         FaultKind::DiskLoss { .. } => {
-            let (begin, end) = (Cluster::lose_disk, Cluster::boot_with_empty_disk);
+            let (begin, end) = (
+                SimulatedCluster::lose_disk,
+                SimulatedCluster::boot_with_empty_disk,
+            );
             on_member(cluster, member, duration, begin, end).await;
         }
         FaultKind::DiskError {
@@ -46,34 +49,37 @@ pub(super) async fn inject(
                 DiskOperation::Write => platform::DiskOperation::Write,
                 DiskOperation::Sync => platform::DiskOperation::Sync,
             };
-            let begin = |cluster: &Cluster, member| cluster.fail_disk(member, operation, *next);
-            let end = |cluster: &Cluster, member| cluster.clear_disk_errors(member, operation);
+            let begin =
+                |cluster: &SimulatedCluster, member| cluster.fail_disk(member, operation, *next);
+            let end =
+                |cluster: &SimulatedCluster, member| cluster.clear_disk_errors(member, operation);
             on_member(cluster, member, duration, begin, end).await;
         }
         FaultKind::DiskFull { room, .. } => {
             let room = rng.between(room.low, room.high);
-            let begin = |cluster: &Cluster, member| cluster.fill_disk(member, room);
+            let begin = |cluster: &SimulatedCluster, member| cluster.fill_disk(member, room);
             on_member(
                 cluster,
                 member,
                 duration,
                 begin,
-                Cluster::restore_disk_space,
+                SimulatedCluster::restore_disk_space,
             )
             .await;
         }
         FaultKind::DiskStall { .. } => {
-            let (begin, end) = (Cluster::stall_disk, Cluster::unstall_disk);
+            let (begin, end) = (SimulatedCluster::stall_disk, SimulatedCluster::unstall_disk);
             on_member(cluster, member, duration, begin, end).await;
         }
         FaultKind::DiskSlow { ms, .. } => {
-            let begin = |cluster: &Cluster, member| cluster.slow_disk(member, latency_range(*ms));
+            let begin =
+                |cluster: &SimulatedCluster, member| cluster.slow_disk(member, latency_range(*ms));
             on_member(
                 cluster,
                 member,
                 duration,
                 begin,
-                Cluster::restore_disk_latency,
+                SimulatedCluster::restore_disk_latency,
             )
             .await;
         }

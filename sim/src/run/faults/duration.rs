@@ -1,17 +1,17 @@
 //! Helpers for faults that are either undone after a duration or stay in effect.
 
-use crate::run::cluster::Cluster;
+use crate::run::cluster::SimulatedCluster;
 use std::time::Duration;
 use tokio::time::sleep;
 
 /// Injects a fault on `member` by calling `begin`. If the fault has a duration, waits that long and then undoes the
 /// fault by calling `end`.
 pub(super) async fn on_member(
-    cluster: &Cluster,
+    cluster: &SimulatedCluster,
     member: u64,
     duration: Option<Duration>,
-    begin: impl FnOnce(&Cluster, u64),
-    end: impl FnOnce(&Cluster, u64),
+    begin: impl FnOnce(&SimulatedCluster, u64),
+    end: impl FnOnce(&SimulatedCluster, u64),
 ) {
     begin(cluster, member);
     if wait_for_end(duration).await {

@@ -5,11 +5,11 @@ mod disk;
 mod duration;
 mod messages;
 
-use crate::run::cluster::Cluster;
+use crate::run::cluster::SimulatedCluster;
 use crate::run::context::RunContext;
 use duration::{on_member, wait_for_end};
 use gatehouse_clients::plan::{
-    Direction, Fault, FaultKind, MemberSelector, MessageFaultRates, Span,
+    Fault, FaultKind, LinkDirection, MemberSelector, MessageFaultRates, RandomRange,
 };
 use gatehouse_clients::rng::{Rng, RngPurpose};
 use std::sync::Arc;
@@ -25,10 +25,10 @@ const ELECTION_TIMEOUTS_MAX: u64 = 20;
 
 /// Time for which a slow network link lets traffic through, in milliseconds. A slow link is simulated by alternately
 /// blocking and opening it. This time is long enough to flush the queued messages.
-const LINK_OPEN_MS: Span = Span { low: 1, high: 10 };
+const LINK_OPEN_MS: RandomRange = RandomRange { low: 1, high: 10 };
 
 /// Spawns one task per fault of the plan. Faults that are still active when the tasks are aborted are undone by
-/// `Cluster::heal`.
+/// `SimulatedCluster::heal`.
 pub(crate) fn start(context: &Arc<RunContext>) -> Vec<JoinHandle<()>> {
     let mut rng = Rng::new(context.seed, RngPurpose::Faults);
     // Each fault has its own RNG, so that the random values used by one fault do not affect the others.
@@ -59,7 +59,7 @@ async fn run_fault(context: Arc<RunContext>, number: usize, seed: u64) {
     inject(&context, fault, duration, &mut rng).await;
 }
 
-fn random_duration(rng: &mut Rng, span: Span) -> Duration {
+fn random_duration(rng: &mut Rng, span: RandomRange) -> Duration {
     Duration::from_millis(rng.between(span.low, span.high))
 }
 
@@ -79,8 +79,8 @@ async fn inject(context: &RunContext, fault: &Fault, duration: Option<Duration>,
                 cluster,
                 pick(member),
                 duration,
-                Cluster::kill,
-                Cluster::restart,
+                SimulatedCluster::kill,
+                SimulatedCluster::restart,
             )
             .await;
         }
@@ -97,8 +97,8 @@ async fn inject(context: &RunContext, fault: &Fault, duration: Option<Duration>,
                 cluster,
                 pick(member),
                 duration,
-                Cluster::pause,
-                Cluster::resume,
+                SimulatedCluster::pause,
+                SimulatedCluster::resume,
             )
             .await;
         }
@@ -108,8 +108,8 @@ async fn inject(context: &RunContext, fault: &Fault, duration: Option<Duration>,
                 cluster,
                 pick(member),
                 duration,
-                Cluster::isolate,
-                Cluster::rejoin,
+                SimulatedCluster::isolate,
+                SimulatedCluster::rejoin,
             )
             .await;
         }
@@ -135,13 +135,13 @@ async fn inject(context: &RunContext, fault: &Fault, duration: Option<Duration>,
         FaultKind::Loss { rate } => loss(context, *rate, duration).await,
         FaultKind::Messages { fates } => message_faults(context, *fates, duration, rng).await,
         FaultKind::ClockDrift { member, ppm } => {
-            let begin = |cluster: &Cluster, member| cluster.set_drift(member, Some(*ppm));
-            let end = |cluster: &Cluster, member| cluster.set_drift(member, None);
+            let begin = |cluster: &SimulatedCluster, member| cluster.set_drift(member, Some(*ppm));
+            let end = |cluster: &SimulatedCluster, member| cluster.set_drift(member, None);
             on_member(cluster, pick(member), duration, begin, end).await;
         }
         FaultKind::ClockJump { member, ms } => {
-            let begin = |cluster: &Cluster, member| cluster.set_clock_offset(member, *ms);
-            let end = |cluster: &Cluster, member| cluster.set_clock_offset(member, 0);
+            let begin = |cluster: &SimulatedCluster, member| cluster.set_clock_offset(member, *ms);
+            let end = |cluster: &SimulatedCluster, member| cluster.set_clock_offset(member, 0);
             on_member(cluster, pick(member), duration, begin, end).await;
         }
         FaultKind::PowerCut { member, .. }
@@ -163,7 +163,7 @@ fn heal(context: &RunContext) {
     context.cluster.heal();
 }
 
-async fn latency(context: &RunContext, ms: Span, duration: Option<Duration>) {
+async fn latency(context: &RunContext, ms: RandomRange, duration: Option<Duration>) {
     context
         .recorder
         .fault(format!("latency {} to {} ms", ms.low, ms.high));
@@ -212,7 +212,7 @@ async fn partition(
     context: &RunContext,
     a: &[u64],
     b: &[u64],
-    direction: Direction,
+    direction: LinkDirection,
     duration: Option<Duration>,
 ) {
     context
@@ -227,7 +227,7 @@ async fn partition(
     }
 }
 
-fn peers(cluster: &Cluster, member: u64) -> Vec<u64> {
+fn peers(cluster: &SimulatedCluster, member: u64) -> Vec<u64> {
     let others = 1..=cluster.size();
     others.filter(|peer| *peer != member).collect()
 }
@@ -240,9 +240,9 @@ fn peers(cluster: &Cluster, member: u64) -> Vec<u64> {
 /// The wait for a leader is bounded, because other faults may prevent an election.
 async fn cut_peers(context: &RunContext, member: u64, duration: Option<Duration>) {
     let peers = peers(&context.cluster, member);
-    let description = describe(&[member], &peers, Direction::Both);
+    let description = describe(&[member], &peers, LinkDirection::Both);
     context.recorder.fault(format!("cut {description}"));
-    links(&[member], &peers, Direction::Both)
+    links(&[member], &peers, LinkDirection::Both)
         .for_each(|(from, to)| context.cluster.cut_link(from, to));
     let timeout = Duration::from_millis(context.plan.cluster.election_ms * ELECTION_TIMEOUTS_MAX);
     let start = tokio::time::Instant::now();
@@ -253,7 +253,7 @@ async fn cut_peers(context: &RunContext, member: u64, duration: Option<Duration>
     }
     if wait_for_end(duration).await {
         context.recorder.fault(format!("join {description}"));
-        links(&[member], &peers, Direction::Both)
+        links(&[member], &peers, LinkDirection::Both)
             .for_each(|(from, to)| context.cluster.restore_link(from, to));
     }
 }
@@ -265,7 +265,7 @@ async fn cut_peers(context: &RunContext, member: u64, duration: Option<Duration>
 async fn slow_link(
     context: &RunContext,
     links: Vec<(u64, u64)>,
-    ms: Span,
+    ms: RandomRange,
     duration: Option<Duration>,
     description: String,
 ) {
@@ -290,7 +290,7 @@ async fn slow_link(
         .fault(format!("as fast as before: {description}"));
 }
 
-fn describe(a: &[u64], b: &[u64], direction: Direction) -> String {
+fn describe(a: &[u64], b: &[u64], direction: LinkDirection) -> String {
     let names = |side: &[u64]| {
         side.iter()
             .map(|member| format!("n{member}"))
@@ -298,16 +298,16 @@ fn describe(a: &[u64], b: &[u64], direction: Direction) -> String {
             .join("+")
     };
     let arrow = match direction {
-        Direction::Both => "<->",
-        Direction::OneWay => "->",
+        LinkDirection::Both => "<->",
+        LinkDirection::OneWay => "->",
     };
     format!("{} {arrow} {}", names(a), names(b))
 }
 
 /// Returns the directed network links from the members in `a` to those in `b`, plus the reverse links for
-/// `Direction::Both`.
-fn links(a: &[u64], b: &[u64], direction: Direction) -> impl Iterator<Item = (u64, u64)> {
-    let both = direction == Direction::Both;
+/// `LinkDirection::Both`.
+fn links(a: &[u64], b: &[u64], direction: LinkDirection) -> impl Iterator<Item = (u64, u64)> {
+    let both = direction == LinkDirection::Both;
     a.iter().flat_map(move |a| {
         b.iter()
             .flat_map(move |b| [(*a, *b)].into_iter().chain(both.then_some((*b, *a))))
@@ -319,11 +319,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn partition_covers_the_links_in_the_given_direction() {
-        let both: Vec<_> = links(&[1], &[2, 3], Direction::Both).collect();
+    fn partition_blocks_network_links_only_in_the_given_direction() {
+        let both: Vec<_> = links(&[1], &[2, 3], LinkDirection::Both).collect();
         assert_eq!(both, [(1, 2), (2, 1), (1, 3), (3, 1)]);
-        let one_way: Vec<_> = links(&[1, 2], &[3], Direction::OneWay).collect();
+        let one_way: Vec<_> = links(&[1, 2], &[3], LinkDirection::OneWay).collect();
         assert_eq!(one_way, [(1, 3), (2, 3)]);
-        assert_eq!(describe(&[1, 2], &[3], Direction::OneWay), "n1+n2 -> n3");
+        assert_eq!(
+            describe(&[1, 2], &[3], LinkDirection::OneWay),
+            "n1+n2 -> n3"
+        );
     }
 }

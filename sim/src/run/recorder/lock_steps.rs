@@ -100,13 +100,14 @@ fn deletion(delete: &state::DeleteRange) -> Op {
 /// represent the condition.
 fn compare(compare: &state::Compare) -> Option<Compare> {
     let equals = match &compare.operand {
-        state::Operand::Version(version) => Operand::Version(*version),
-        state::Operand::Mod(revision) => Operand::ModRevision(*revision),
-        state::Operand::Value(value) => Operand::Value(text(value)),
-        state::Operand::Create(revision) => Operand::CreateRevision(*revision),
-        state::Operand::Lease(_) => return None,
+        state::CompareOperand::Version(version) => Operand::Version(*version),
+        state::CompareOperand::Mod(revision) => Operand::ModRevision(*revision),
+        state::CompareOperand::Value(value) => Operand::Value(text(value)),
+        state::CompareOperand::Create(revision) => Operand::CreateRevision(*revision),
+        state::CompareOperand::Lease(_) => return None,
     };
-    let is_known = compare.relation == state::Relation::Equal && compare.range.range_end.is_empty();
+    let is_known =
+        compare.relation == state::CompareOperator::Equal && compare.range.range_end.is_empty();
     is_known.then(|| Compare {
         key: text(&compare.range.key),
         equals,

@@ -28,7 +28,7 @@ const CONNECTION_TIMEOUT: Duration = PEER_KEEPALIVE
 
 /// A condition that prevents the delivery of raft messages. Members are identified by machine number, starting at 1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Outage {
+pub(crate) enum ConnectivityOutage {
     /// The network link from the first member to the second is blocked.
     LinkCut(u64, u64),
     /// All traffic to and from the member is blocked.
@@ -39,15 +39,15 @@ pub(crate) enum Outage {
 
 /// Log of the raft messages of a run and of the outages that may have prevented their delivery.
 #[derive(Default)]
-pub(super) struct MessageLog {
-    sent: VecDeque<SentMessage>,
+pub(super) struct RaftMessageLog {
+    sent: VecDeque<SentRaftMessage>,
     /// Number of old messages evicted from `sent`.
     evicted: u64,
     /// Start and end times of each outage in microseconds, in chronological order. The last interval may still be open.
-    outages: BTreeMap<Outage, Vec<(u64, Option<u64>)>>,
+    outages: BTreeMap<ConnectivityOutage, Vec<(u64, Option<u64>)>>,
 }
 
-struct SentMessage {
+struct SentRaftMessage {
     at_us: u64,
     arrived_us: Option<u64>,
     /// Whether an injected fault dropped this individual message before it reached a connection.
@@ -55,14 +55,14 @@ struct SentMessage {
     info: MessageInfo,
 }
 
-impl MessageLog {
+impl RaftMessageLog {
     /// Records that a member sends a raft message, and returns the message's sequence number.
     pub(super) fn sent(&mut self, at_us: u64, info: MessageInfo, fate: MessageFate) -> u64 {
         if self.sent.len() == MESSAGES_MAX {
             self.sent.pop_front();
             self.evicted += 1;
         }
-        self.sent.push_back(SentMessage {
+        self.sent.push_back(SentRaftMessage {
             at_us,
             arrived_us: None,
             is_dropped: fate == MessageFate::Lost,
@@ -82,7 +82,7 @@ impl MessageLog {
     }
 
     /// Records the start of an outage, unless the outage is already active.
-    pub(super) fn start_outage(&mut self, at_us: u64, outage: Outage) {
+    pub(super) fn start_outage(&mut self, at_us: u64, outage: ConnectivityOutage) {
         let times = self.outages.entry(outage).or_default();
         if times.last().is_none_or(|(_, end)| end.is_some()) {
             times.push((at_us, None));
@@ -90,7 +90,7 @@ impl MessageLog {
     }
 
     /// Records the end of an outage, if the outage is active.
-    pub(super) fn end_outage(&mut self, at_us: u64, outage: Outage) {
+    pub(super) fn end_outage(&mut self, at_us: u64, outage: ConnectivityOutage) {
         let last = self
             .outages
             .get_mut(&outage)
@@ -144,7 +144,7 @@ impl MessageLog {
 
     fn delivery_outcome(
         &self,
-        sent: &SentMessage,
+        sent: &SentRaftMessage,
         (from, to): (u64, u64),
         end_us: u64,
     ) -> MessageEnd {
@@ -158,12 +158,12 @@ impl MessageLog {
             .expect("the connection timeout is only a few seconds");
         let closed_at_us = sent.at_us + timeout_us;
         let reasons = [
-            (Outage::LinkCut(from, to), "partition"),
-            (Outage::LinkCut(to, from), "partition"),
-            (Outage::Isolated(from), "partition"),
-            (Outage::Isolated(to), "partition"),
-            (Outage::DownOrPaused(to), "receiver unavailable"),
-            (Outage::DownOrPaused(from), "sender stopped"),
+            (ConnectivityOutage::LinkCut(from, to), "partition"),
+            (ConnectivityOutage::LinkCut(to, from), "partition"),
+            (ConnectivityOutage::Isolated(from), "partition"),
+            (ConnectivityOutage::Isolated(to), "partition"),
+            (ConnectivityOutage::DownOrPaused(to), "receiver unavailable"),
+            (ConnectivityOutage::DownOrPaused(from), "sender stopped"),
         ];
         let encountered = reasons.iter().filter_map(|(outage, reason)| {
             let since = self.first_active_time(*outage, sent.at_us)?;
@@ -178,7 +178,7 @@ impl MessageLog {
     }
 
     /// Returns the earliest time at or after `at_us` at which the outage is active, if there is one.
-    fn first_active_time(&self, outage: Outage, at_us: u64) -> Option<u64> {
+    fn first_active_time(&self, outage: ConnectivityOutage, at_us: u64) -> Option<u64> {
         let times = self.outages.get(&outage)?;
         let ended = times.partition_point(|(_, end)| end.is_some_and(|end| end < at_us));
         times.get(ended).map(|(begin, _)| at_us.max(*begin))
@@ -202,8 +202,8 @@ mod tests {
     }
 
     /// Returns the outcome of an undelivered message from n1 to n2, sent 5 s into a 60 s run with the given outages.
-    fn undelivered_outcome(outages: &[(Outage, u64, u64)]) -> MessageEnd {
-        let mut messages = MessageLog::default();
+    fn undelivered_outcome(outages: &[(ConnectivityOutage, u64, u64)]) -> MessageEnd {
+        let mut messages = RaftMessageLog::default();
         for (outage, begin, end) in outages {
             messages.start_outage(*begin, *outage);
             messages.end_outage(*end, *outage);
@@ -213,12 +213,12 @@ mod tests {
     }
 
     /// Test case: outages with their start and end times, and the expected reason for the loss.
-    type LossCase = (&'static [(Outage, u64, u64)], &'static str);
+    type MessageLossCase = (&'static [(ConnectivityOutage, u64, u64)], &'static str);
 
     #[test]
-    fn lost_message_is_attributed_to_the_first_outage_it_encountered() {
-        use Outage::{DownOrPaused, Isolated, LinkCut};
-        let rows: &[LossCase] = &[
+    fn lost_raft_message_is_attributed_to_the_first_outage_it_encountered() {
+        use ConnectivityOutage::{DownOrPaused, Isolated, LinkCut};
+        let rows: &[MessageLossCase] = &[
             (&[], "no connection"),
             (&[(LinkCut(1, 2), 4_000_000, 6_000_000)], "partition"),
             (&[(LinkCut(2, 1), 4_000_000, 6_000_000)], "partition"),
@@ -250,10 +250,11 @@ mod tests {
 
     #[test]
     fn message_in_flight_at_the_end_of_the_run_is_not_reported_lost() {
-        let mut messages = MessageLog::default();
+        let mut messages = RaftMessageLog::default();
         let number = messages.sent(5_000_000, append_message(1, 2), MessageFate::Sent);
-        let end =
-            |messages: &MessageLog| messages.delivery_outcome(&messages.sent[0], (1, 2), 5_100_000);
+        let end = |messages: &RaftMessageLog| {
+            messages.delivery_outcome(&messages.sent[0], (1, 2), 5_100_000)
+        };
         assert_eq!(end(&messages), MessageEnd::Open);
         messages.arrived(5_003_000, number);
         messages.arrived(5_009_000, number);
@@ -262,7 +263,7 @@ mod tests {
 
     #[test]
     fn message_log_evicts_the_oldest_message_when_full() {
-        let mut messages = MessageLog::default();
+        let mut messages = RaftMessageLog::default();
         let mut last = 0;
         for at_us in 0..=MESSAGES_MAX as u64 {
             last = messages.sent(at_us, append_message(1, 2), MessageFate::Sent);

@@ -10,18 +10,18 @@ mod trace;
 mod votes;
 
 pub(crate) use members::peer_url;
-pub(crate) use messages::Outage;
-pub(crate) use stop_reason::StopReason;
+pub(crate) use messages::ConnectivityOutage;
+pub(crate) use stop_reason::MemberStopReason;
 
 use gatehouse::message_hooks::{self, MessageFate, MessageInfo, MessageObserver};
 use gatehouse::observer::{ObservedEvent, Observer};
-use gatehouse::state::{self, Caller, Command, Identity, Meta, Response, TokenKey};
+use gatehouse::state::{self, ApplyResponse, Caller, CallerIdentity, Command, StateMeta, TokenKey};
 use gatehouse_judge::record::{Applied, Event, History, Installed, LeaseNote, Op, TokenNote, What};
 use gatehouse_judge::text::Text;
 use madsim::net::NetSim;
 use madsim::time::TimeHandle;
 use members::MembershipTracker;
-use messages::MessageLog;
+use messages::RaftMessageLog;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -38,7 +38,7 @@ const _: () = assert!(EVENTS_MAX <= gatehouse_judge::history_file::EVENTS_MAX);
 
 /// Handle for recording the history of one run. Clones write to the same history.
 #[derive(Clone, Default)]
-pub(crate) struct Recorder(Arc<Mutex<RecordedRun>>);
+pub(crate) struct HistoryRecorder(Arc<Mutex<RecordedRun>>);
 
 /// Data recorded during a run. It outlives the simulation, so that a run that panics still has a history.
 #[derive(Default)]
@@ -56,7 +56,7 @@ pub(crate) struct RecordedRun {
     /// Call number and message for each step whose outcome differed from the scenario's expectation.
     pub(crate) unmet_expectations: Vec<(u64, String)>,
     /// Members that stopped unexpectedly, each with the reason and the error message.
-    pub(crate) unexpected_stops: Vec<(u64, StopReason, String)>,
+    pub(crate) unexpected_stops: Vec<(u64, MemberStopReason, String)>,
     /// Raft votes cast by the members.
     pub(crate) votes: VoteTracker,
     /// Client name and auth token of each lock or election call, keyed by call number. A member executes such a call as
@@ -65,12 +65,12 @@ pub(crate) struct RecordedRun {
     /// Current cluster membership.
     members: MembershipTracker,
     /// Raft messages between members, or `None` if they are not recorded.
-    messages: Option<MessageLog>,
+    messages: Option<RaftMessageLog>,
     /// Term and member number of the current leader, if there is one.
     leader: Option<(u64, u64)>,
 }
 
-impl Recorder {
+impl HistoryRecorder {
     fn record(&self) -> MutexGuard<'_, RecordedRun> {
         // Ignore poisoning: every change is a single push, so a panic cannot leave the record half written.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
@@ -84,7 +84,7 @@ impl Recorder {
 
     /// Enables the recording of raft messages between members.
     pub(crate) fn keep_messages(&self) {
-        self.record().messages = Some(MessageLog::default());
+        self.record().messages = Some(RaftMessageLog::default());
     }
 
     /// Registers this recorder as the raft message observer of the current thread's simulation, if messages are being
@@ -96,14 +96,14 @@ impl Recorder {
 
     /// Records the start of an outage that blocks raft messages: a blocked network link, or a member that is isolated,
     /// down or paused.
-    pub(crate) fn start_outage(&self, outage: Outage) {
+    pub(crate) fn start_outage(&self, outage: ConnectivityOutage) {
         if let Some(messages) = &mut self.record().messages {
             messages.start_outage(now_us(), outage);
         }
     }
 
     /// Records the end of an outage, such as a network partition, that blocked raft messages.
-    pub(crate) fn end_outage(&self, outage: Outage) {
+    pub(crate) fn end_outage(&self, outage: ConnectivityOutage) {
         if let Some(messages) = &mut self.record().messages {
             messages.end_outage(now_us(), outage);
         }
@@ -151,7 +151,7 @@ impl Recorder {
     }
 
     /// Records that a member stopped unexpectedly.
-    pub(crate) fn unexpected_stop(&self, member: u64, stop: StopReason, cause: String) {
+    pub(crate) fn unexpected_stop(&self, member: u64, stop: MemberStopReason, cause: String) {
         self.fault(format!("n{member} stopped by itself: {cause}"));
         self.record().unexpected_stops.push((member, stop, cause));
     }
@@ -237,7 +237,7 @@ impl RecordedRun {
     }
 }
 
-impl MessageObserver for Recorder {
+impl MessageObserver for HistoryRecorder {
     fn sent(&mut self, message: MessageInfo, fate: MessageFate) -> u64 {
         let mut record = self.record();
         let messages = record.messages.get_or_insert_default();
@@ -275,7 +275,7 @@ fn micros(time: Duration) -> u64 {
 /// Observer that records the events reported by one member.
 struct MemberObserver {
     member: u64,
-    recorder: Recorder,
+    recorder: HistoryRecorder,
 }
 
 impl Observer for MemberObserver {
@@ -410,7 +410,7 @@ fn applied_entry(
     term: u64,
     command: Option<&Command>,
     applied: &state::AppliedEntry,
-    meta: &Meta,
+    meta: &StateMeta,
 ) -> What {
     What::Applied(Box::new(Applied {
         member,
@@ -459,14 +459,14 @@ fn parse_call_number(call: &str) -> Option<u64> {
 
 fn user(command: &Command) -> Text {
     match &command.caller.identity {
-        Identity::User(user, _) => user.as_str().into(),
-        Identity::Anonymous | Identity::Internal => Text::default(),
+        CallerIdentity::User(user, _) => user.as_str().into(),
+        CallerIdentity::Anonymous | CallerIdentity::Internal => Text::default(),
     }
 }
 
 fn decision(applied: &state::AppliedEntry) -> Text {
     match &applied.result {
-        Ok(Response::AuthenticateAgain) => "again".into(),
+        Ok(ApplyResponse::AuthenticateAgain) => "again".into(),
         Ok(_) => "ok".into(),
         Err(refusal) => refusal.to_string().into(),
     }

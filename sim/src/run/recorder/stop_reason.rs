@@ -7,7 +7,7 @@ use gatehouse::storage::StorageError;
 
 /// Category of the error with which a member stopped on its own.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum StopReason {
+pub(crate) enum MemberStopReason {
     /// The member's disk returned an I/O error.
     Disk,
     /// The member's store is corrupt, or inconsistent with what its peers know about it.
@@ -16,15 +16,15 @@ pub(crate) enum StopReason {
     Other,
 }
 
-impl StopReason {
+impl MemberStopReason {
     /// Classifies a server error.
-    pub(crate) fn of(error: &ServerError) -> StopReason {
+    pub(crate) fn of(error: &ServerError) -> MemberStopReason {
         match error {
-            ServerError::Member(MemberError::Disk(_)) => StopReason::Disk,
+            ServerError::Member(MemberError::Disk(_)) => MemberStopReason::Disk,
             ServerError::Member(MemberError::Open { cause, .. } | MemberError::Storage(cause)) => {
                 match cause {
-                    StorageError::Failed(_) => StopReason::Disk,
-                    _ => StopReason::Store,
+                    StorageError::Failed(_) => MemberStopReason::Disk,
+                    _ => MemberStopReason::Store,
                 }
             }
             ServerError::Member(
@@ -33,8 +33,8 @@ impl StopReason {
                 | MemberError::Apart { .. }
                 | MemberError::Entry { .. }
                 | MemberError::Value(_),
-            ) => StopReason::Store,
-            _ => StopReason::Other,
+            ) => MemberStopReason::Store,
+            _ => MemberStopReason::Other,
         }
     }
 }
@@ -52,7 +52,7 @@ mod tests {
         };
         let corrupt = MemberError::Storage(StorageError::Corrupt { what: "x".into() });
         let panic = ServerError::Panicked("x".into());
-        assert_eq!(StopReason::of(&panic), StopReason::Other);
+        assert_eq!(MemberStopReason::of(&panic), MemberStopReason::Other);
         let foreign = MemberError::Open {
             disk: "x".into(),
             cause: StorageError::ForeignCluster {
@@ -60,14 +60,15 @@ mod tests {
                 expected: 2,
             },
         };
-        let reasons = [disk, lost, corrupt, foreign].map(|error| StopReason::of(&error.into()));
+        let reasons =
+            [disk, lost, corrupt, foreign].map(|error| MemberStopReason::of(&error.into()));
         assert_eq!(
             reasons,
             [
-                StopReason::Disk,
-                StopReason::Store,
-                StopReason::Store,
-                StopReason::Store
+                MemberStopReason::Disk,
+                MemberStopReason::Store,
+                MemberStopReason::Store,
+                MemberStopReason::Store
             ]
         );
     }

@@ -81,7 +81,7 @@ mod tests {
     }
 
     #[test]
-    fn trace_hash_depends_on_time_message_count_and_event() {
+    fn trace_hash_depends_on_each_event_its_time_and_the_message_count() {
         let base = hash_of(5, 7, &What::Healed);
         assert_eq!(hash_of(5, 7, &What::Healed), base);
         assert_ne!(hash_of(6, 7, &What::Healed), base);

@@ -69,7 +69,7 @@ pub(super) fn to_json(message: &DynamicMessage, text: &mut Vec<u8>) -> Result<()
 }
 
 /// An item of the request stream: a decoded request, or the error that prevented decoding it.
-pub(super) type RequestItem = Result<DynamicMessage, Status>;
+pub(super) type DecodedRequest = Result<DynamicMessage, Status>;
 
 /// tonic codec that encodes the requests and decodes the responses of one RPC as dynamic messages.
 #[derive(Clone)]
@@ -85,7 +85,7 @@ impl DynamicCodec {
 }
 
 impl Codec for DynamicCodec {
-    type Encode = RequestItem;
+    type Encode = DecodedRequest;
     type Decode = DynamicMessage;
     type Encoder = DynamicCodec;
     type Decoder = DynamicCodec;
@@ -100,10 +100,10 @@ impl Codec for DynamicCodec {
 }
 
 impl Encoder for DynamicCodec {
-    type Item = RequestItem;
+    type Item = DecodedRequest;
     type Error = Status;
 
-    fn encode(&mut self, message: RequestItem, to: &mut EncodeBuf<'_>) -> Result<(), Status> {
+    fn encode(&mut self, message: DecodedRequest, to: &mut EncodeBuf<'_>) -> Result<(), Status> {
         let written = message?.encode(to);
         written.map_err(|error| Status::internal(error.to_string()))
     }

@@ -29,7 +29,7 @@ use std::sync::Arc;
 
 /// State of the JSON gateway: the API and the gRPC services that requests are forwarded to.
 #[derive(Clone)]
-struct Gateway {
+struct JsonGatewayState {
     api: Arc<Api>,
     services: Router,
 }
@@ -39,11 +39,11 @@ pub(super) fn routes(api: Arc<Api>, services: Router) -> Router {
     Router::new()
         .route("/v3/{*call}", any(handle_request))
         .route("/v3beta/{*call}", any(handle_request))
-        .with_state(Gateway { api, services })
+        .with_state(JsonGatewayState { api, services })
 }
 
 async fn handle_request(
-    gateway: State<Gateway>,
+    gateway: State<JsonGatewayState>,
     Path(path): Path<String>,
     request: Request,
 ) -> Response {
@@ -54,7 +54,7 @@ async fn handle_request(
     if request.method() != Method::POST && !is_socket {
         return plain(StatusCode::METHOD_NOT_ALLOWED, "Method Not Allowed\n");
     }
-    let State(Gateway { api, services }) = gateway;
+    let State(JsonGatewayState { api, services }) = gateway;
     if api.uses_certificate_identity() && request.extensions().get::<CommonName>().is_some() {
         let text = "a client certificate with a CN cannot authenticate requests over HTTP: use a certificate without a CN, \
          and a token\n";

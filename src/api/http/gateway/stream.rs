@@ -2,7 +2,7 @@
 
 use super::body;
 use super::call::GatewayCall;
-use super::codec::{RequestItem, from_json, to_json};
+use super::codec::{DecodedRequest, from_json, to_json};
 use super::error::{stream_error_json, stream_error_response};
 use super::requests::RequestReader;
 use axum::body::Body;
@@ -44,7 +44,7 @@ pub(super) async fn respond(call: GatewayCall, body: Body) -> Response {
 async fn start_stream(call: GatewayCall, body: Body) -> Result<JsonLineStream, Status> {
     let descriptor = call.method.input();
     let (error_sender, request_error) = oneshot::channel();
-    let requests: Pin<Box<dyn Stream<Item = RequestItem> + Send>> =
+    let requests: Pin<Box<dyn Stream<Item = DecodedRequest> + Send>> =
         if call.method.is_client_streaming() {
             let requests = RequestReader::new(descriptor, body, call.body_bytes_max);
             Box::pin(stream::unfold(Some((requests, error_sender)), next_request))
@@ -63,11 +63,11 @@ async fn start_stream(call: GatewayCall, body: Body) -> Result<JsonLineStream, S
 
 /// State for reading a stream of requests: the request reader, and the channel on which a read error is reported. The
 /// state is `None` after an error.
-type ReaderState = Option<(RequestReader, oneshot::Sender<Status>)>;
+type RequestStreamState = Option<(RequestReader, oneshot::Sender<Status>)>;
 
 /// Returns the next request of the stream. If a request cannot be read, the call is aborted once the responses to
 /// earlier requests have been sent.
-async fn next_request(state: ReaderState) -> Option<(RequestItem, ReaderState)> {
+async fn next_request(state: RequestStreamState) -> Option<(DecodedRequest, RequestStreamState)> {
     let (mut requests, error_sender) = state?;
     match requests.next().await {
         Ok(request) => Some((Ok(request?), Some((requests, error_sender)))),

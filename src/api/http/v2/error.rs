@@ -13,7 +13,7 @@ use serde_json::json;
 
 /// Error of a `/v2/keys` request, in etcd's format.
 #[derive(Debug)]
-pub(super) struct KeysError {
+pub(super) struct V2KeysError {
     code: u16,
     cause: String,
     /// Index of the latest v2 change, or 0 if the request failed before the store was read.
@@ -30,9 +30,9 @@ pub(super) const INVALID_FORM: u16 = 210;
 pub(super) const VALUE_ON_REFRESH: u16 = 211;
 pub(super) const TTL_REQUIRED_ON_REFRESH: u16 = 212;
 
-impl KeysError {
-    pub(super) fn new(code: u16, cause: impl Into<String>) -> KeysError {
-        KeysError {
+impl V2KeysError {
+    pub(super) fn new(code: u16, cause: impl Into<String>) -> V2KeysError {
+        V2KeysError {
             code,
             cause: cause.into(),
             index: 0,
@@ -81,30 +81,30 @@ fn message_and_status(code: u16) -> (&'static str, StatusCode) {
     }
 }
 
-impl From<V2Error> for KeysError {
-    fn from(error: V2Error) -> KeysError {
+impl From<V2Error> for V2KeysError {
+    fn from(error: V2Error) -> V2KeysError {
         match error {
-            V2Error::Refused(V2Rejection::Key(error)) => KeysError::from(error),
+            V2Error::Refused(V2Rejection::Key(error)) => V2KeysError::from(error),
             V2Error::Refused(V2Rejection::Denied) => {
-                KeysError::new(110, "Insufficient credentials")
+                V2KeysError::new(110, "Insufficient credentials")
             }
-            V2Error::Refused(other) => KeysError::new(300, other.to_string()),
+            V2Error::Refused(other) => V2KeysError::new(300, other.to_string()),
             V2Error::Failed(ApiError::Node(NodeError::NoLeader)) => {
-                KeysError::new(301, "etcdserver: no leader")
+                V2KeysError::new(301, "etcdserver: no leader")
             }
-            V2Error::Failed(error) => KeysError::new(300, format!("etcdserver: {error}")),
+            V2Error::Failed(error) => V2KeysError::new(300, format!("etcdserver: {error}")),
         }
     }
 }
 
-impl From<KeyError> for KeysError {
+impl From<KeyError> for V2KeysError {
     fn from(
         KeyError {
             fault,
             cause,
             index,
         }: KeyError,
-    ) -> KeysError {
+    ) -> V2KeysError {
         let code = match fault {
             KeyErrorKind::NotFound => 100,
             KeyErrorKind::CompareFailed => 101,
@@ -115,7 +115,7 @@ impl From<KeyError> for KeysError {
             KeyErrorKind::NotEmpty => 108,
             KeyErrorKind::Cleared => 401,
         };
-        KeysError { code, cause, index }
+        V2KeysError { code, cause, index }
     }
 }
 

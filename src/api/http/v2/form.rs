@@ -1,6 +1,6 @@
 //! Parses the parameters of a `/v2/keys` request from its query string and its form body.
 
-use super::error::{INDEX_NOT_A_NUMBER, INVALID_FIELD, INVALID_FORM, KeysError};
+use super::error::{INDEX_NOT_A_NUMBER, INVALID_FIELD, INVALID_FORM, V2KeysError};
 use super::media_type;
 use crate::api::http::gateway::body;
 use axum::body::Body;
@@ -19,11 +19,11 @@ impl FormParams {
         head: &Parts,
         body: Body,
         bytes_max: usize,
-    ) -> Result<FormParams, KeysError> {
+    ) -> Result<FormParams, V2KeysError> {
         let mut pairs = Vec::new();
         if [Method::PUT, Method::POST].contains(&head.method) {
             let read = body::read_all(body, bytes_max).await;
-            let read = read.map_err(|error| KeysError::new(INVALID_FORM, error.message()))?;
+            let read = read.map_err(|error| V2KeysError::new(INVALID_FORM, error.message()))?;
             if is_form(head)? {
                 pairs.extend(parse(&read)?);
             }
@@ -45,7 +45,7 @@ impl FormParams {
     }
 
     /// Parses an optional boolean parameter, accepting the same spellings as Go.
-    pub(super) fn optional_bool(&self, name: &str) -> Result<Option<bool>, KeysError> {
+    pub(super) fn optional_bool(&self, name: &str) -> Result<Option<bool>, V2KeysError> {
         match self.text(name) {
             None => Ok(None),
             Some("1" | "t" | "T" | "true" | "TRUE" | "True") => Ok(Some(true)),
@@ -54,11 +54,11 @@ impl FormParams {
         }
     }
 
-    pub(super) fn bool_or_false(&self, name: &str) -> Result<bool, KeysError> {
+    pub(super) fn bool_or_false(&self, name: &str) -> Result<bool, V2KeysError> {
         Ok(self.optional_bool(name)?.unwrap_or(false))
     }
 
-    pub(super) fn index(&self, name: &str) -> Result<u64, KeysError> {
+    pub(super) fn index(&self, name: &str) -> Result<u64, V2KeysError> {
         let Some(text) = self.text(name) else {
             return Ok(0);
         };
@@ -72,11 +72,11 @@ pub(super) fn parse_unsigned(text: &str) -> Option<u64> {
     digits.then(|| text.parse().ok())?
 }
 
-pub(super) fn invalid_value(code: u16, name: &str) -> KeysError {
-    KeysError::new(code, format!("invalid value for \"{name}\""))
+pub(super) fn invalid_value(code: u16, name: &str) -> V2KeysError {
+    V2KeysError::new(code, format!("invalid value for \"{name}\""))
 }
 
-fn is_form(head: &Parts) -> Result<bool, KeysError> {
+fn is_form(head: &Parts) -> Result<bool, V2KeysError> {
     let content_type = head.headers.get(header::CONTENT_TYPE);
     let Some(content_type) = content_type.filter(|content_type| !content_type.is_empty()) else {
         return Ok(false);
@@ -84,13 +84,13 @@ fn is_form(head: &Parts) -> Result<bool, KeysError> {
     let content_type = String::from_utf8_lossy(content_type.as_bytes()).to_ascii_lowercase();
     let content_type = media_type::parse(&content_type);
     let content_type =
-        content_type.map_err(|cause| KeysError::new(INVALID_FORM, format!("mime: {cause}")))?;
+        content_type.map_err(|cause| V2KeysError::new(INVALID_FORM, format!("mime: {cause}")))?;
     Ok(content_type == "application/x-www-form-urlencoded")
 }
 
 /// Parses URL-encoded name-value pairs. As in etcd, `&` is the only valid separator.
-fn parse(text: &[u8]) -> Result<Vec<(String, String)>, KeysError> {
-    let invalid = |cause: String| KeysError::new(INVALID_FORM, cause);
+fn parse(text: &[u8]) -> Result<Vec<(String, String)>, V2KeysError> {
+    let invalid = |cause: String| V2KeysError::new(INVALID_FORM, cause);
     for pair in text.split(|byte| *byte == b'&') {
         if pair.contains(&b';') {
             let cause = "invalid semicolon separator in query";

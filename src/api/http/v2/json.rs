@@ -1,7 +1,9 @@
 //! JSON output of the v2 API. Empty fields are omitted, as in etcd.
 
 use crate::api::service::Api;
-use crate::state::v2::{Action, Content, Event, Node, NodeListing, Path, Role, text};
+use crate::state::v2::{
+    NodeListing, Path, Role, V2EventAction, V2KeyEvent, V2NodeContent, V2TreeNode, text,
+};
 use crate::state::{RoleName, UserName};
 use axum::response::{IntoResponse as _, Response};
 use http::{StatusCode, header};
@@ -15,7 +17,7 @@ pub(super) fn json_line_response(status: StatusCode, value: &Value) -> Response 
 
 /// Encodes a v2 change event as JSON. `previous` says whether the client may see the key's state before the change
 /// (`prevNode`).
-pub(super) fn event(api: &Api, event: &Event, previous: bool) -> Value {
+pub(super) fn event(api: &Api, event: &V2KeyEvent, previous: bool) -> Value {
     let is_removal = event.action.is_removal();
     let mut encoded = json!({
         "action": action_name(event.action),
@@ -27,15 +29,15 @@ pub(super) fn event(api: &Api, event: &Event, previous: bool) -> Value {
     encoded
 }
 
-pub(super) fn action_name(action: Action) -> &'static str {
+pub(super) fn action_name(action: V2EventAction) -> &'static str {
     match action {
-        Action::Set => "set",
-        Action::Create => "create",
-        Action::Update => "update",
-        Action::CompareAndSwap => "compareAndSwap",
-        Action::Delete => "delete",
-        Action::CompareAndDelete => "compareAndDelete",
-        Action::Expire => "expire",
+        V2EventAction::Set => "set",
+        V2EventAction::Create => "create",
+        V2EventAction::Update => "update",
+        V2EventAction::CompareAndSwap => "compareAndSwap",
+        V2EventAction::Delete => "delete",
+        V2EventAction::CompareAndDelete => "compareAndDelete",
+        V2EventAction::Expire => "expire",
     }
 }
 
@@ -53,15 +55,15 @@ fn listing(api: &Api, tree: &NodeListing) -> Value {
     listed
 }
 
-fn node(api: &Api, path: &Path, node: &Node, is_gone: bool) -> Value {
+fn node(api: &Api, path: &Path, node: &V2TreeNode, is_gone: bool) -> Value {
     let mut encoded = Map::new();
     if !path.is_root() {
         encoded.insert("key".to_owned(), path.to_string().into());
     }
     match &node.content {
-        Content::Directory => drop(encoded.insert("dir".to_owned(), true.into())),
-        Content::Value(_) if is_gone => {}
-        Content::Value(value) => drop(encoded.insert("value".to_owned(), text(value).into())),
+        V2NodeContent::Directory => drop(encoded.insert("dir".to_owned(), true.into())),
+        V2NodeContent::Value(_) if is_gone => {}
+        V2NodeContent::Value(value) => drop(encoded.insert("value".to_owned(), text(value).into())),
     }
     if let Some(end) = node.expires {
         let (left, end) = api.v2_time_left(end);

@@ -1,7 +1,7 @@
 //! `/v2/keys`: reads, writes and watches a key or directory by path.
 
 use super::error::{
-    INVALID_FIELD, KeysError, PREVIOUS_VALUE_REQUIRED, TTL_NOT_A_NUMBER, TTL_REQUIRED_ON_REFRESH,
+    INVALID_FIELD, PREVIOUS_VALUE_REQUIRED, TTL_NOT_A_NUMBER, TTL_REQUIRED_ON_REFRESH, V2KeysError,
     VALUE_ON_REFRESH,
 };
 use super::form::{FormParams, invalid_value, parse_unsigned};
@@ -9,7 +9,9 @@ use super::json::{action_name, event, get_result, json_line_response};
 use super::request::{V2Handler, decoded_path_suffix, not_allowed};
 use crate::api::service::v2::V2ResponseIndexes;
 use crate::api::service::v2::watch::V2Watch;
-use crate::state::v2::{Action, Conditions, KeyWrite, Method as Write, Scope};
+use crate::state::v2::{
+    KeyWrite, V2EventAction, V2KeyScope, V2WriteConditions, V2WriteMethod as Write,
+};
 use axum::body::Body;
 use axum::extract::{Request, State};
 use axum::response::Response;
@@ -30,7 +32,7 @@ pub(super) async fn handle(State(v2): State<V2Handler>, request: Request) -> Res
     };
     let result = async {
         let mut form = FormParams::read(&head, body, v2.api.v2_body_bytes_max()).await?;
-        let params = KeysParams::read(&head, &form)?;
+        let params = V2KeysParams::read(&head, &form)?;
         match write {
             Some(method) => v2.write(&head, &mut form, method, params).await,
             None => v2.read(&head, params).await,
@@ -38,13 +40,13 @@ pub(super) async fn handle(State(v2): State<V2Handler>, request: Request) -> Res
     };
     let response = result
         .await
-        .unwrap_or_else(|error: KeysError| error.to_response());
+        .unwrap_or_else(|error: V2KeysError| error.to_response());
     v2.with_cluster_id(response)
 }
 
 /// Parameters of a `/v2/keys` request. All of them are validated, even those that the HTTP method does not use.
-struct KeysParams {
-    scope: Scope,
+struct V2KeysParams {
+    scope: V2KeyScope,
     previous_index: u64,
     wait_index: u64,
     directory: bool,
@@ -58,16 +60,16 @@ struct KeysParams {
     refresh: bool,
 }
 
-impl KeysParams {
-    fn read(head: &Parts, form: &FormParams) -> Result<KeysParams, KeysError> {
+impl V2KeysParams {
+    fn read(head: &Parts, form: &FormParams) -> Result<V2KeysParams, V2KeysError> {
         let previous_index = form.index("prevIndex")?;
         let wait_index = form.index("waitIndex")?;
         let recursive = form.bool_or_false("recursive")?;
-        let scope = Scope::new(decoded_path_suffix(head, "/v2/keys"), recursive);
-        let scope = scope.ok_or_else(|| KeysError::new(INVALID_FIELD, "invalid path"))?;
+        let scope = V2KeyScope::new(decoded_path_suffix(head, "/v2/keys"), recursive);
+        let scope = scope.ok_or_else(|| V2KeysError::new(INVALID_FIELD, "invalid path"))?;
         // Results are always sorted, so `sorted` is only validated.
         form.bool_or_false("sorted")?;
-        let params = KeysParams {
+        let params = V2KeysParams {
             scope,
             previous_index,
             wait_index,
@@ -82,11 +84,11 @@ impl KeysParams {
         };
         if params.wait && head.method != Method::GET {
             let cause = "\"wait\" can only be used with GET requests";
-            return Err(KeysError::new(INVALID_FIELD, cause));
+            return Err(V2KeysError::new(INVALID_FIELD, cause));
         }
         if form.text("prevValue") == Some("") {
             let cause = "\"prevValue\" cannot be empty";
-            return Err(KeysError::new(PREVIOUS_VALUE_REQUIRED, cause));
+            return Err(V2KeysError::new(PREVIOUS_VALUE_REQUIRED, cause));
         }
         let no_value = form.bool_or_false("noValueOnSuccess")?;
         let ttl = form.text("ttl").filter(|ttl| !ttl.is_empty());
@@ -97,12 +99,15 @@ impl KeysParams {
         let refresh = optional_bool_unquoted(form, "refresh")?.unwrap_or(false);
         if refresh && form.text("value").is_some_and(|value| !value.is_empty()) {
             let cause = "A value was provided on a refresh";
-            return Err(KeysError::new(VALUE_ON_REFRESH, cause));
+            return Err(V2KeysError::new(VALUE_ON_REFRESH, cause));
         }
         if refresh && ttl.is_none() {
-            return Err(KeysError::new(TTL_REQUIRED_ON_REFRESH, "No TTL value set"));
+            return Err(V2KeysError::new(
+                TTL_REQUIRED_ON_REFRESH,
+                "No TTL value set",
+            ));
         }
-        Ok(KeysParams {
+        Ok(V2KeysParams {
             no_value,
             ttl,
             exists,
@@ -118,8 +123,8 @@ impl V2Handler {
         head: &Parts,
         form: &mut FormParams,
         method: Write,
-        params: KeysParams,
-    ) -> Result<Response, KeysError> {
+        params: V2KeysParams,
+    ) -> Result<Response, V2KeysError> {
         let write = KeyWrite {
             method,
             path: params.scope.path,
@@ -129,7 +134,7 @@ impl V2Handler {
             recursive: params.scope.recursive,
             expires: params.ttl.map(|ttl| self.api.v2_expiry_time(ttl)),
             refresh: params.refresh,
-            conditions: Conditions {
+            conditions: V2WriteConditions {
                 exists: params.exists,
                 value: form.take("prevValue").into(),
                 index: params.previous_index,
@@ -140,8 +145,8 @@ impl V2Handler {
             .v2_write(&self.request_context(head), write)
             .await?;
         let is_new = match change.action {
-            Action::Create => true,
-            Action::Set => change.previous.is_none(),
+            V2EventAction::Create => true,
+            V2EventAction::Set => change.previous.is_none(),
             _ => false,
         };
         let status = if is_new {
@@ -159,7 +164,7 @@ impl V2Handler {
         ))
     }
 
-    async fn read(&self, head: &Parts, params: KeysParams) -> Result<Response, KeysError> {
+    async fn read(&self, head: &Parts, params: V2KeysParams) -> Result<Response, V2KeysError> {
         let request_context = self.request_context(head);
         if params.wait && !params.quorum {
             let index = Some(params.wait_index).filter(|index| *index != 0);
@@ -206,8 +211,8 @@ impl V2Handler {
 
 /// Parses an optional boolean parameter. If the value is invalid, the error message gives the parameter's name without
 /// quotes, as etcd does for some parameters.
-fn optional_bool_unquoted(form: &FormParams, name: &str) -> Result<Option<bool>, KeysError> {
-    let invalid = |_| KeysError::new(INVALID_FIELD, format!("invalid value for {name}"));
+fn optional_bool_unquoted(form: &FormParams, name: &str) -> Result<Option<bool>, V2KeysError> {
+    let invalid = |_| V2KeysError::new(INVALID_FIELD, format!("invalid value for {name}"));
     form.optional_bool(name).map_err(invalid)
 }
 

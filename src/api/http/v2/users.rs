@@ -19,7 +19,7 @@ const USERS: &str = "/v2/auth/users";
 const ROLES: &str = "/v2/auth/roles";
 
 /// Error of a request about v2 users or roles.
-enum AuthRequestError {
+enum V2AuthRequestError {
     /// The URL path is not a valid user or role name.
     InvalidPath,
     /// The request body is invalid, for the given reason.
@@ -28,9 +28,9 @@ enum AuthRequestError {
     Service(V2Error),
 }
 
-impl<E: Into<V2Error>> From<E> for AuthRequestError {
-    fn from(error: E) -> AuthRequestError {
-        AuthRequestError::Service(error.into())
+impl<E: Into<V2Error>> From<E> for V2AuthRequestError {
+    fn from(error: E) -> V2AuthRequestError {
+        V2AuthRequestError::Service(error.into())
     }
 }
 
@@ -63,22 +63,22 @@ pub(super) async fn handle(State(v2): State<V2Handler>, request: Request) -> Res
             }
             _ => return not_allowed("GET,PUT,DELETE"),
         },
-        Some(_) | None => Err(AuthRequestError::InvalidPath),
+        Some(_) | None => Err(V2AuthRequestError::InvalidPath),
     };
     match result {
         Ok(response) => v2.with_cluster_id(response),
-        Err(AuthRequestError::Service(error)) => v2.auth_failure_response(&error),
-        Err(AuthRequestError::InvalidPath) => {
+        Err(V2AuthRequestError::Service(error)) => v2.auth_failure_response(&error),
+        Err(V2AuthRequestError::InvalidPath) => {
             error_message(StatusCode::BAD_REQUEST, "Invalid path")
         }
-        Err(AuthRequestError::InvalidBody(text)) => {
+        Err(V2AuthRequestError::InvalidBody(text)) => {
             v2.with_cluster_id(error_message(StatusCode::BAD_REQUEST, text))
         }
     }
 }
 
 impl V2Handler {
-    async fn users(&self, context: &V2RequestContext) -> Result<Response, AuthRequestError> {
+    async fn users(&self, context: &V2RequestContext) -> Result<Response, V2AuthRequestError> {
         let users = self
             .api
             .v2_read_auth_state(context, |v2, caller| v2.users(caller))
@@ -93,7 +93,7 @@ impl V2Handler {
         ))
     }
 
-    async fn roles(&self, context: &V2RequestContext) -> Result<Response, AuthRequestError> {
+    async fn roles(&self, context: &V2RequestContext) -> Result<Response, V2AuthRequestError> {
         let roles = self
             .api
             .v2_read_auth_state(context, |v2, caller| v2.roles(caller))
@@ -110,7 +110,7 @@ impl V2Handler {
         &self,
         context: &V2RequestContext,
         name: UserName,
-    ) -> Result<Response, AuthRequestError> {
+    ) -> Result<Response, V2AuthRequestError> {
         let read_result = self
             .api
             .v2_read_auth_state(context, |v2, caller| v2.user_named(caller, &name));
@@ -122,7 +122,7 @@ impl V2Handler {
         &self,
         context: &V2RequestContext,
         name: RoleName,
-    ) -> Result<Response, AuthRequestError> {
+    ) -> Result<Response, V2AuthRequestError> {
         let read_result = self
             .api
             .v2_read_auth_state(context, |v2, caller| v2.role(caller, &name));
@@ -135,7 +135,7 @@ impl V2Handler {
         context: &V2RequestContext,
         name: &str,
         body: Body,
-    ) -> Result<Response, AuthRequestError> {
+    ) -> Result<Response, V2AuthRequestError> {
         let (change, password) = match parse_user_change(&self.read_json_body(body).await, name) {
             Ok(read) => read,
             Err(text) => return self.reject_invalid_body(context, text).await,
@@ -153,7 +153,7 @@ impl V2Handler {
         context: &V2RequestContext,
         name: &str,
         body: Body,
-    ) -> Result<Response, AuthRequestError> {
+    ) -> Result<Response, V2AuthRequestError> {
         match parse_role_change(&self.read_json_body(body).await, name) {
             Ok(change) => self.change(context, AuthChange::PutRole(change)).await,
             Err(text) => self.reject_invalid_body(context, text).await,
@@ -164,7 +164,7 @@ impl V2Handler {
         &self,
         context: &V2RequestContext,
         change: AuthChange,
-    ) -> Result<Response, AuthRequestError> {
+    ) -> Result<Response, V2AuthRequestError> {
         let (is_new, encoded) = match self.api.v2_change_auth(context, change).await? {
             AuthChangeResponse::Done => return Ok(empty_response()),
             AuthChangeResponse::User(name, roles, is_new) => {
@@ -188,11 +188,11 @@ impl V2Handler {
         &self,
         context: &V2RequestContext,
         text: &'static str,
-    ) -> Result<Response, AuthRequestError> {
+    ) -> Result<Response, V2AuthRequestError> {
         self.api
             .v2_read_auth_state(context, |v2, caller| v2.check_admin(caller))
             .await?;
-        Err(AuthRequestError::InvalidBody(text))
+        Err(V2AuthRequestError::InvalidBody(text))
     }
 
     /// Reads the first JSON value of a body. Returns `None` if the body has no valid value or is too large.

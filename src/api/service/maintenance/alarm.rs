@@ -1,10 +1,10 @@
 //! The Alarm RPC, and the quota check that raises the NOSPACE alarm.
 
 use crate::api::service::Api;
-use crate::api::service::call::Call;
+use crate::api::service::call::CallContext;
 use crate::api::service::error::ApiError;
 use crate::api::service::identity::ResolvedCaller;
-use crate::node::View;
+use crate::node::ReadView;
 use crate::pb::etcdserverpb as pb;
 use crate::pb::etcdserverpb::alarm_request::AlarmAction;
 use crate::state::{Alarm, AlarmChange, ApplyError, AuthRequirement, MemberOp, Op};
@@ -14,7 +14,7 @@ impl Api {
     /// Lists, activates or deactivates alarms. The response to a change contains the alarm that was changed.
     pub(in crate::api) async fn alarm(
         &self,
-        call: &Call,
+        call: &CallContext,
         message: pb::AlarmRequest,
     ) -> Result<pb::AlarmResponse, ApiError> {
         let ResolvedCaller { caller, view } = self.resolve_linearizable(call).await?;
@@ -70,8 +70,8 @@ impl Api {
     /// Returns [`ApplyError::NoSpace`] if the write is rejected.
     pub(in crate::api::service) async fn check_space(
         &self,
-        call: &Call,
-        view: &View,
+        call: &CallContext,
+        view: &ReadView,
         op: &Op,
     ) -> Result<(), ApiError> {
         let (config, status) = (self.node.config(), self.node.status());
@@ -94,7 +94,7 @@ impl Api {
 }
 
 /// Returns the active alarms of all members, optionally only those of one `kind`.
-pub(super) fn active_alarms(view: &View, kind: Option<Alarm>) -> Vec<pb::AlarmMember> {
+pub(super) fn active_alarms(view: &ReadView, kind: Option<Alarm>) -> Vec<pb::AlarmMember> {
     let alarms = view.state.alarms();
     alarms
         .filter(|(_, alarm)| kind.is_none_or(|kind| kind == *alarm))
@@ -105,7 +105,7 @@ pub(super) fn active_alarms(view: &View, kind: Option<Alarm>) -> Vec<pb::AlarmMe
         .collect()
 }
 
-fn member_has_alarm(view: &View, id: u64, alarm: Alarm) -> bool {
+fn member_has_alarm(view: &ReadView, id: u64, alarm: Alarm) -> bool {
     let mut alarms = view.state.alarms();
     alarms.any(|active| active == (id, alarm))
 }

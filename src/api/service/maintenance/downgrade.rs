@@ -3,7 +3,7 @@
 //! order follow etcd's `server/etcdserver/v3_server.go`.
 
 use crate::api::service::Api;
-use crate::api::service::call::Call;
+use crate::api::service::call::CallContext;
 use crate::api::service::error::{ApiError, RequestError};
 use crate::pb::etcdserverpb as pb;
 use crate::pb::etcdserverpb::downgrade_request::DowngradeAction;
@@ -12,7 +12,7 @@ use crate::state::AuthRequirement;
 impl Api {
     pub(in crate::api) async fn downgrade(
         &self,
-        call: &Call,
+        call: &CallContext,
         message: pb::DowngradeRequest,
     ) -> Result<pb::DowngradeResponse, ApiError> {
         self.authorise_admin(call, const { AuthRequirement::of("Downgrade") })

@@ -1,7 +1,7 @@
 //! The `MoveLeader` RPC, which transfers leadership to another member, for example before maintenance.
 
 use crate::api::service::Api;
-use crate::api::service::call::Call;
+use crate::api::service::call::CallContext;
 use crate::api::service::error::{ApiError, RequestError};
 use crate::pb::etcdserverpb as pb;
 use crate::state::{AuthRequirement, MemberRole};
@@ -12,7 +12,7 @@ impl Api {
     /// first, and only then whether this member is the leader.
     pub(in crate::api) async fn move_leader(
         &self,
-        call: &Call,
+        call: &CallContext,
         message: pb::MoveLeaderRequest,
     ) -> Result<pb::MoveLeaderResponse, ApiError> {
         let view = self

@@ -5,10 +5,10 @@ mod downgrade;
 mod leadership;
 
 use super::Api;
-use super::call::Call;
+use super::call::CallContext;
 use super::error::ApiError;
 use super::identity::ResolvedCaller;
-use crate::node::{Backup, NodeError, View};
+use crate::node::{BackupStream, NodeError, ReadView};
 use crate::pb::etcdserverpb as pb;
 use crate::planted::{Bug, planted};
 use crate::platform::BackgroundPool;
@@ -30,7 +30,7 @@ const QUORUM_WAIT_ELECTIONS: u32 = 3;
 pub(in crate::api) struct BackupChunks {
     header: pb::ResponseHeader,
     /// The backup reader. It is `None` after a read error or the end of the backup.
-    backup: Option<Backup>,
+    backup: Option<BackupStream>,
     background: Arc<BackgroundPool>,
     /// This member's version, which is reported in each response.
     version: Version,
@@ -85,7 +85,7 @@ impl Api {
     /// Returns the member's status. It does not wait for a ReadIndex, because it must work without a leader.
     pub(in crate::api) async fn status(
         &self,
-        call: &Call,
+        call: &CallContext,
         pb::StatusRequest {}: pb::StatusRequest,
     ) -> Result<pb::StatusResponse, ApiError> {
         let ResolvedCaller { caller, view } = self.resolve(call, self.node.view()).await?;
@@ -131,9 +131,9 @@ impl Api {
     /// state at one applied index) against which the check was made.
     async fn authorise_admin(
         &self,
-        call: &Call,
+        call: &CallContext,
         gate: AuthRequirement,
-    ) -> Result<Arc<View>, ApiError> {
+    ) -> Result<Arc<ReadView>, ApiError> {
         let ResolvedCaller { caller, view } = self.resolve_linearizable(call).await?;
         if !planted(Bug::MaintenanceUnguardedA) {
             view.state.check_requirement(gate, &caller)?;
@@ -145,7 +145,7 @@ impl Api {
     /// which serves no requests in the meantime.
     pub(in crate::api) async fn defragment(
         &self,
-        call: &Call,
+        call: &CallContext,
         pb::DefragmentRequest {}: pb::DefragmentRequest,
     ) -> Result<pb::DefragmentResponse, ApiError> {
         // Drop the returned view, because it would keep the old store file open.
@@ -161,7 +161,7 @@ impl Api {
     /// Starts streaming a backup of the state at one applied index. A new cluster can be restored from it.
     pub(in crate::api) async fn snapshot(
         &self,
-        call: &Call,
+        call: &CallContext,
         pb::SnapshotRequest {}: pb::SnapshotRequest,
     ) -> Result<BackupChunks, ApiError> {
         loop {
@@ -173,7 +173,7 @@ impl Api {
 
     /// Makes one attempt to start a backup. Returns `None` if auth was enabled after the permission check. The caller
     /// must then try again, so that the permission is checked with a quorum read.
-    async fn try_snapshot(&self, call: &Call) -> Result<Option<BackupChunks>, ApiError> {
+    async fn try_snapshot(&self, call: &CallContext) -> Result<Option<BackupChunks>, ApiError> {
         let view = self.view_for_backup(call).await?;
         let ResolvedCaller { caller, view } = self.resolve(call, view).await?;
         self.report_served(call, &view);
@@ -205,7 +205,7 @@ impl Api {
     /// While auth is disabled, any client may read the local state, so the remaining members can still provide a backup
     /// after the cluster has lost its quorum. While auth is enabled, only a quorum read can confirm that the caller's
     /// credential is still valid.
-    async fn view_for_backup(&self, call: &Call) -> Result<Arc<View>, ApiError> {
+    async fn view_for_backup(&self, call: &CallContext) -> Result<Arc<ReadView>, ApiError> {
         let local = self.node.view();
         if local.state.auth_enabled() {
             return Ok(self.node.barrier(call.deadline()).await?);
@@ -231,7 +231,7 @@ impl Api {
     /// etcd's hash.
     pub(in crate::api) async fn hash(
         &self,
-        call: &Call,
+        call: &CallContext,
         pb::HashRequest {}: pb::HashRequest,
     ) -> Result<pb::HashResponse, ApiError> {
         let hashes = self.hash_kv(call, pb::HashKvRequest::default()).await?;
@@ -248,7 +248,7 @@ impl Api {
     /// members.
     pub(in crate::api) async fn hash_kv(
         &self,
-        call: &Call,
+        call: &CallContext,
         message: pb::HashKvRequest,
     ) -> Result<pb::HashKvResponse, ApiError> {
         let view = self.node.barrier(call.deadline()).await?;

@@ -2,8 +2,8 @@
 //! queue key when the client disconnects. A leftover key would block all later waiters.
 
 use super::super::Api;
-use super::super::call::Call;
-use super::super::error::{ApiError, QueueError};
+use super::super::call::CallContext;
+use super::super::error::{ApiError, LockOrElectionError};
 use super::entry::{QueueEntry, QueuePosition, queue_range};
 use crate::node::NodeError;
 use crate::pb::etcdserverpb::{LeaseGrantRequest, ResponseHeader};
@@ -66,7 +66,7 @@ async fn send_reply(
 /// Background task that waits in a lock or election queue on behalf of one call.
 struct AcquireTask {
     api: Arc<Api>,
-    call: Call,
+    call: CallContext,
     caller: Caller,
     request: AcquireRequest,
 }
@@ -76,12 +76,12 @@ impl Api {
     /// disconnects.
     ///
     /// # Errors
-    /// Returns any error from the transaction that joins the queue, or [`QueueError::SessionExpired`] if the key is
+    /// Returns any error from the transaction that joins the queue, or [`LockOrElectionError::SessionExpired`] if the key is
     /// deleted during the wait. Returns the error from [`crate::state::State::permit_waiting`] if the caller loses its
     /// permission.
     pub(super) async fn acquire(
         self: &Arc<Self>,
-        call: &Call,
+        call: &CallContext,
         request: AcquireRequest,
     ) -> Result<AcquiredLock, ApiError> {
         let caller = self.resolve(call, self.node.view()).await?.caller;
@@ -201,7 +201,7 @@ impl AcquireTask {
                         QueuePosition::First | QueuePosition::After(_) => {
                             Ok(api.view_header(&view))
                         }
-                        QueuePosition::Deleted => Err(QueueError::SessionExpired.into()),
+                        QueuePosition::Deleted => Err(LockOrElectionError::SessionExpired.into()),
                     };
                 }
                 Err(NodeError::Stopped) => return Err(NodeError::Stopped.into()),
@@ -226,7 +226,9 @@ impl AcquireTask {
                     .permit_waiting(&self.caller, &entry.queue_range, &entry.key)?;
                 match entry.position(&view)? {
                     QueuePosition::First => return Ok(()),
-                    QueuePosition::Deleted => return Err(QueueError::SessionExpired.into()),
+                    QueuePosition::Deleted => {
+                        return Err(LockOrElectionError::SessionExpired.into());
+                    }
                     QueuePosition::After(key) if watched.as_ref() == Some(&key) => break,
                     QueuePosition::After(key) => {
                         watch(&key)?;

@@ -6,16 +6,16 @@ use std::collections::BTreeMap;
 
 /// Tracks the candidates of an election, indexed by key, and the leader that was last reported to an `Observe` client.
 #[derive(Default)]
-pub(super) struct Candidates {
+pub(super) struct ElectionCandidates {
     keys: BTreeMap<Bytes, KeyValue>,
     /// Key and mod revision of the leader that was last reported.
     last_reported: Option<(Bytes, i64)>,
 }
 
-impl Candidates {
-    pub(super) fn new(found: Vec<KeyValue>) -> Candidates {
+impl ElectionCandidates {
+    pub(super) fn new(found: Vec<KeyValue>) -> ElectionCandidates {
         let keys = found.into_iter().map(|kv| (kv.key.clone(), kv));
-        Candidates {
+        ElectionCandidates {
             keys: keys.collect(),
             last_reported: None,
         }
@@ -79,7 +79,7 @@ mod tests {
 
     #[test]
     fn election_observer_sees_every_leader_and_proclaimed_value() {
-        let mut candidates = Candidates::new(vec![kv("a", 7, 7), kv("b", 5, 6)]);
+        let mut candidates = ElectionCandidates::new(vec![kv("a", 7, 7), kv("b", 5, 6)]);
         assert_eq!(candidates.take_leader_update(), Some(kv("b", 5, 6)));
         assert_eq!(candidates.take_leader_update(), None);
         let reported = candidates.apply_events(vec![

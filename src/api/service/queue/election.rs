@@ -1,21 +1,21 @@
 //! The Election service, except for `Observe`.
 
 use super::super::Api;
-use super::super::call::Call;
-use super::super::error::{ApiError, QueueError, RequestError};
+use super::super::call::CallContext;
+use super::super::error::{ApiError, LockOrElectionError, RequestError};
 use super::acquire::AcquireRequest;
 use super::entry::{created_at, queue_range};
 use crate::pb::etcdserverpb::{RangeRequest, ResponseHeader, range_request};
 use crate::pb::v3electionpb as pb;
 use crate::planted::{Bug, planted};
-use crate::state::{DeleteRange, Op, Put, RawRange, Response, Txn, TxnOp};
+use crate::state::{ApplyResponse, DeleteRange, Op, Put, RawRange, Txn, TxnOp};
 use range_request::{SortOrder, SortTarget};
 use std::sync::Arc;
 
 impl Api {
     pub(in crate::api) async fn campaign(
         self: &Arc<Self>,
-        call: &Call,
+        call: &CallContext,
         message: pb::CampaignRequest,
     ) -> Result<pb::CampaignResponse, ApiError> {
         let pb::CampaignRequest { name, lease, value } = message;
@@ -26,8 +26,8 @@ impl Api {
         };
         let acquired = match self.acquire(call, request).await {
             // A candidate whose session has expired is reported as not being the leader.
-            Err(ApiError::Queue(QueueError::SessionExpired)) => {
-                return Err(QueueError::NotLeader.into());
+            Err(ApiError::Queue(LockOrElectionError::SessionExpired)) => {
+                return Err(LockOrElectionError::NotLeader.into());
             }
             acquired => acquired?,
         };
@@ -45,7 +45,7 @@ impl Api {
 
     pub(in crate::api) async fn proclaim(
         &self,
-        call: &Call,
+        call: &CallContext,
         message: pb::ProclaimRequest,
     ) -> Result<pb::ProclaimResponse, ApiError> {
         let leader = validate_leader_key(message.leader)?;
@@ -59,7 +59,7 @@ impl Api {
         });
         let (header, is_leader) = self.execute_if_leader(call, &leader, put).await?;
         if !is_leader {
-            return Err(QueueError::NotLeader.into());
+            return Err(LockOrElectionError::NotLeader.into());
         }
         let header = Some(header);
         Ok(pb::ProclaimResponse { header })
@@ -68,7 +68,7 @@ impl Api {
     /// Gives up leadership of an election. It also succeeds, without effect, if the caller is no longer the leader.
     pub(in crate::api) async fn resign(
         &self,
-        call: &Call,
+        call: &CallContext,
         message: pb::ResignRequest,
     ) -> Result<pb::ResignResponse, ApiError> {
         let leader = validate_leader_key(message.leader)?;
@@ -83,7 +83,7 @@ impl Api {
 
     pub(in crate::api) async fn leader(
         &self,
-        call: &Call,
+        call: &CallContext,
         message: pb::LeaderRequest,
     ) -> Result<pb::LeaderResponse, ApiError> {
         let RawRange { key, range_end } = queue_range(&message.name);
@@ -97,7 +97,7 @@ impl Api {
         };
         let found = self.range(call, first).await?;
         let Some(kv) = found.kvs.into_iter().next() else {
-            return Err(QueueError::NoLeader.into());
+            return Err(LockOrElectionError::NoLeader.into());
         };
         Ok(pb::LeaderResponse {
             header: found.header,
@@ -109,7 +109,7 @@ impl Api {
     /// The returned flag is whether `op` was executed.
     async fn execute_if_leader(
         &self,
-        call: &Call,
+        call: &CallContext,
         leader: &pb::LeaderKey,
         op: TxnOp,
     ) -> Result<(ResponseHeader, bool), ApiError> {
@@ -123,7 +123,7 @@ impl Api {
             failure: Vec::new(),
         };
         let (header, applied) = self.write(call, Op::Txn(txn)).await?;
-        let Response::Txn(done) = applied else {
+        let ApplyResponse::Txn(done) = applied else {
             unreachable!("unexpected result for a transaction: {applied:?}")
         };
         Ok((header, done.succeeded))

@@ -1,14 +1,15 @@
 //! Entries in a lock or election queue: creating an entry's key, finding its position and deleting it.
 
 use super::super::Api;
-use super::super::call::Call;
+use super::super::call::CallContext;
 use super::super::error::ApiError;
-use crate::node::{NodeError, ProposalOutcome, View};
+use crate::node::{NodeError, ProposalOutcome, ReadView};
 use crate::pb::etcdserverpb::ResponseHeader;
 use crate::planted::{Bug, planted};
 use crate::state::{
-    ApplyError, Caller, Command, Compare, DeleteRange, KeyValue, Op, Operand, Put, Range, RawRange,
-    Relation, Response, SortOrder, SortTarget, Txn, TxnOp, TxnOpResponse,
+    ApplyError, ApplyResponse, Caller, Command, Compare, CompareOperand, CompareOperator,
+    DeleteRange, KeyValue, Op, Put, Range, RawRange, SortOrder, SortTarget, Txn, TxnOp,
+    TxnOpResponse,
 };
 use bytes::Bytes;
 use tokio::time::{Instant, sleep};
@@ -55,8 +56,8 @@ fn entry_key(queue: &RawRange, lease: i64) -> Bytes {
 pub(super) fn created_at(key: &Bytes, revision: i64) -> Compare {
     Compare {
         range: RawRange::single(key),
-        relation: Relation::Equal,
-        operand: Operand::Create(revision),
+        relation: CompareOperator::Equal,
+        operand: CompareOperand::Create(revision),
     }
 }
 
@@ -66,7 +67,7 @@ impl QueueEntry {
     ///
     /// # Errors
     /// Returns an error if reading from the store fails.
-    pub(super) fn position(&self, view: &View) -> Result<QueuePosition, ApiError> {
+    pub(super) fn position(&self, view: &ReadView) -> Result<QueuePosition, ApiError> {
         let read = |range| view.state.range(&Caller::INTERNAL, &range, &view.values);
         let own = Range {
             range: RawRange::single(&self.key),
@@ -101,7 +102,7 @@ impl Api {
     /// Returns any error from the underlying transaction.
     pub(super) async fn join_queue(
         &self,
-        call: &Call,
+        call: &CallContext,
         queue: RawRange,
         lease: i64,
         value: Bytes,
@@ -131,7 +132,7 @@ impl Api {
             failure: Vec::new(),
         };
         let (header, applied) = self.write(call, Op::Txn(txn)).await?;
-        let Response::Txn(done) = applied else {
+        let ApplyResponse::Txn(done) = applied else {
             unreachable!("unexpected result for a transaction: {applied:?}")
         };
         let mut found = done.responses.into_iter().map(|response| match response {
@@ -154,7 +155,12 @@ impl Api {
     /// Deletes the queue entry of a client that has stopped waiting for a lock or election, unless a later call has
     /// reused the entry. Retries until the deletion is applied or rejected, because a leftover entry would block later
     /// waiters until its lease expires.
-    pub(super) async fn leave_queue(&self, call: &Call, caller: &Caller, entry: &QueueEntry) {
+    pub(super) async fn leave_queue(
+        &self,
+        call: &CallContext,
+        caller: &Caller,
+        entry: &QueueEntry,
+    ) {
         let Some(written) = entry
             .written_revision
             .filter(|_| !planted(Bug::LockKeyStays))
@@ -163,8 +169,8 @@ impl Api {
         };
         let is_as_written = Compare {
             range: RawRange::single(&entry.key),
-            relation: Relation::Equal,
-            operand: Operand::Mod(written),
+            relation: CompareOperator::Equal,
+            operand: CompareOperand::Mod(written),
         };
         let delete = TxnOp::DeleteRange(DeleteRange {
             range: RawRange::single(&entry.key),
@@ -186,9 +192,9 @@ impl Api {
     /// to, or `None` for an internal operation.
     pub(super) async fn propose_until_applied(
         &self,
-        call: Option<&Call>,
+        call: Option<&CallContext>,
         op: Op,
-        caller: impl Fn(&View) -> Result<Caller, ApplyError>,
+        caller: impl Fn(&ReadView) -> Result<Caller, ApplyError>,
     ) {
         loop {
             let Ok(caller) = caller(&self.node.view()) else {
@@ -209,7 +215,7 @@ impl Api {
     /// Proposes `op` with a fresh deadline, for work that no client is waiting for.
     pub(super) async fn propose_detached(
         &self,
-        call: Option<&Call>,
+        call: Option<&CallContext>,
         caller: Caller,
         op: Op,
     ) -> Result<ProposalOutcome, NodeError> {
@@ -232,7 +238,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn queue_keys_match_those_of_etcd_clients() {
+    fn lock_queue_keys_have_same_format_as_in_etcd_client_libraries() {
         let queue = queue_range(b"a/lock");
         assert_eq!(
             (&*queue.key, &*queue.range_end),

@@ -1,7 +1,7 @@
 //! The Lock service.
 
 use super::super::Api;
-use super::super::call::Call;
+use super::super::call::CallContext;
 use super::super::error::ApiError;
 use super::acquire::AcquireRequest;
 use crate::pb::etcdserverpb::DeleteRangeRequest;
@@ -12,7 +12,7 @@ use std::sync::Arc;
 impl Api {
     pub(in crate::api) async fn lock(
         self: &Arc<Self>,
-        call: &Call,
+        call: &CallContext,
         message: pb::LockRequest,
     ) -> Result<pb::LockResponse, ApiError> {
         let pb::LockRequest { name, lease } = message;
@@ -29,7 +29,7 @@ impl Api {
     /// Releases a lock by deleting its key, regardless of which client created the key.
     pub(in crate::api) async fn unlock(
         &self,
-        call: &Call,
+        call: &CallContext,
         message: pb::UnlockRequest,
     ) -> Result<pb::UnlockResponse, ApiError> {
         let delete = DeleteRangeRequest {

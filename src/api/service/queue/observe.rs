@@ -1,10 +1,10 @@
 //! The `Observe` RPC of the Election service, which streams each leader and each value that it proclaims.
 
 use super::super::Api;
-use super::super::call::{Call, CallFailure};
+use super::super::call::{CallContext, CallFailure};
 use super::super::error::ApiError;
 use super::super::watch::{CancelReason, WatchSession};
-use super::candidates::Candidates;
+use super::candidates::ElectionCandidates;
 use super::entry::queue_range;
 use crate::pb::etcdserverpb::{
     RangeRequest, ResponseHeader, WatchCreateRequest, WatchRequest, WatchResponse, watch_request,
@@ -19,12 +19,12 @@ use std::sync::Arc;
 use watch_request::RequestUnion;
 
 type WatchRequestStream = Pin<Box<dyn Stream<Item = Option<WatchRequest>> + Send>>;
-type CallFactory = Box<dyn Fn(&Api) -> Call + Send>;
+type CallFactory = Box<dyn Fn(&Api) -> CallContext + Send>;
 
 /// State of one `Observe` stream: a watch on the election's keys and the leader updates to send.
 pub(in crate::api) struct ElectionObserver {
     watch: WatchSession<WatchRequestStream, CallFactory>,
-    candidates: Candidates,
+    candidates: ElectionCandidates,
     /// Header of the most recent watch response.
     header: ResponseHeader,
     ready: VecDeque<KeyValue>,
@@ -37,7 +37,7 @@ impl Api {
     /// Returns any error from [`Api::range`].
     pub(in crate::api) async fn observe(
         self: &Arc<Self>,
-        call: &Call,
+        call: &CallContext,
         message: pb::LeaderRequest,
     ) -> Result<ElectionObserver, ApiError> {
         let RawRange { key, range_end } = queue_range(&message.name);
@@ -61,7 +61,7 @@ impl Api {
             Box::pin(stream::iter([Some(create)]).chain(stream::pending()));
         let call = call.clone();
         let begin: CallFactory = Box::new(move |_| call.clone());
-        let mut candidates = Candidates::new(found.kvs);
+        let mut candidates = ElectionCandidates::new(found.kvs);
         Ok(ElectionObserver {
             watch: WatchSession::new(Arc::clone(self), messages, begin),
             ready: candidates.take_leader_update().into_iter().collect(),

@@ -3,9 +3,11 @@
 
 use super::request::{V2Error, V2RequestContext};
 use crate::api::service::Api;
-use crate::node::View;
+use crate::node::ReadView;
 use crate::state::v2::V2Auth;
-use crate::state::v2::{AuthChange, AuthChangeResponse, Caller, Command, Op, Scope, V2Rejection};
+use crate::state::v2::{
+    AuthChange, AuthChangeResponse, Caller, Command, Op, V2KeyScope, V2Rejection,
+};
 use std::sync::Arc;
 
 impl Api {
@@ -15,7 +17,7 @@ impl Api {
     pub(super) async fn v2_authorise_on_receiver(
         &self,
         context: &V2RequestContext,
-        view: &View,
+        view: &ReadView,
         caller: &Caller,
         op: Op,
     ) -> Result<(Command, Option<AuthChangeResponse>), V2Error> {
@@ -55,8 +57,8 @@ impl Api {
     pub(super) async fn v2_authorise_read(
         &self,
         context: &V2RequestContext,
-        scope: &Scope,
-    ) -> Result<(Caller, Arc<View>), V2Error> {
+        scope: &V2KeyScope,
+    ) -> Result<(Caller, Arc<ReadView>), V2Error> {
         let view = self.v2_view(context).await?;
         let caller = self.v2_identify(context, &view).await?;
         if context.auth == V2Auth::Apply {

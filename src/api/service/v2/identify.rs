@@ -2,7 +2,7 @@
 
 use super::request::{V2Credentials, V2Error, V2RequestContext};
 use crate::api::service::Api;
-use crate::node::View;
+use crate::node::ReadView;
 use crate::state::v2::{Caller, V2Rejection};
 use crate::window::{self, DelayWindow};
 
@@ -16,7 +16,7 @@ impl Api {
     pub(super) async fn v2_identify(
         &self,
         context: &V2RequestContext,
-        view: &View,
+        view: &ReadView,
     ) -> Result<Caller, V2Error> {
         let v2 = view.state.v2();
         let (name, password) = match &context.credentials {

@@ -15,16 +15,16 @@ pub(in crate::api) mod watch;
 
 use super::Api;
 use super::error::ApiError;
-use crate::node::View;
+use crate::node::ReadView;
 use crate::observer::ObservedEvent;
 use crate::platform::rfc3339;
 use crate::state::v2::Caller as V2Caller;
 use crate::state::v2::V2Auth;
 use crate::state::v2::{
-    AuthChange, AuthChangeResponse, Command as V2Command, Event, KeyWrite, NodeListing, Op as V2Op,
-    Scope, V2, V2Rejection, V2Response,
+    AuthChange, AuthChangeResponse, Command as V2Command, KeyWrite, NodeListing, Op as V2Op,
+    V2KeyEvent, V2KeyScope, V2Rejection, V2Response, V2State,
 };
-use crate::state::{Caller, Command, MemberRecord, Op, PasswordHash, Response};
+use crate::state::{ApplyResponse, Caller, Command, MemberRecord, Op, PasswordHash};
 use crate::window::{self, DelayWindow};
 pub(in crate::api) use request::{V2Credentials, V2Error, V2RequestContext, V2ResponseIndexes};
 use std::sync::Arc;
@@ -65,7 +65,7 @@ impl Api {
         &self,
         context: &V2RequestContext,
         write: KeyWrite,
-    ) -> Result<(Event, bool, V2ResponseIndexes), V2Error> {
+    ) -> Result<(V2KeyEvent, bool, V2ResponseIndexes), V2Error> {
         match self.v2_propose(context, V2Op::Write(write)).await? {
             (V2Response::Written(event, may_read_previous), indexes) => {
                 Ok((event, may_read_previous, indexes))
@@ -91,7 +91,7 @@ impl Api {
     pub(in crate::api) async fn v2_read(
         &self,
         context: &V2RequestContext,
-        scope: &Scope,
+        scope: &V2KeyScope,
         quorum: bool,
     ) -> Result<(NodeListing, V2ResponseIndexes), V2Error> {
         let (caller, mut view) = self.v2_authorise_read(context, scope).await?;
@@ -112,7 +112,7 @@ impl Api {
     pub(in crate::api) async fn v2_read_auth_state<T>(
         &self,
         context: &V2RequestContext,
-        read: impl Fn(&V2, &V2Caller) -> Result<T, V2Rejection>,
+        read: impl Fn(&V2State, &V2Caller) -> Result<T, V2Rejection>,
     ) -> Result<T, V2Error> {
         let view = self.v2_view(context).await?;
         let caller = self.v2_identify(context, &view).await?;
@@ -183,7 +183,7 @@ impl Api {
 
     /// Returns the state snapshot that a v2 request reads from. It is linearizable in the `V2Auth::Apply` mode, and is
     /// the member's current local state in the `V2Auth::Receiver` mode.
-    async fn v2_view(&self, context: &V2RequestContext) -> Result<Arc<View>, V2Error> {
+    async fn v2_view(&self, context: &V2RequestContext) -> Result<Arc<ReadView>, V2Error> {
         match context.auth {
             V2Auth::Apply => Ok(self.node.barrier(context.deadline).await?),
             V2Auth::Receiver => Ok(self.node.view()),
@@ -236,7 +236,7 @@ impl Api {
         };
         let outcome = self.node.propose(command, context.deadline).await?;
         let done = match outcome.result? {
-            Response::V2(result) => result?,
+            ApplyResponse::V2(result) => result?,
             other => unreachable!("unexpected result for a v2 request: {other:?}"),
         };
         let index = match &done {
@@ -252,7 +252,7 @@ impl Api {
         Ok((answer.map_or(done, V2Response::Changed), indexes))
     }
 
-    fn v2_report_served(&self, context: &V2RequestContext, view: &View) {
+    fn v2_report_served(&self, context: &V2RequestContext, view: &ReadView) {
         self.node.observer().observe(ObservedEvent::Served {
             call: &context.id,
             index: view.applied_index(),

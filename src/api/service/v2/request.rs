@@ -2,7 +2,7 @@
 
 use crate::api::service::error::ApiError;
 use crate::credential::passwords::PlainPassword;
-use crate::node::View;
+use crate::node::ReadView;
 use crate::state::UserName;
 use crate::state::v2::V2Auth;
 use crate::state::v2::V2Rejection;
@@ -62,7 +62,7 @@ pub(in crate::api) struct V2ResponseIndexes {
 }
 
 impl V2ResponseIndexes {
-    pub(super) fn of(view: &View) -> V2ResponseIndexes {
+    pub(super) fn of(view: &ReadView) -> V2ResponseIndexes {
         V2ResponseIndexes {
             index: view.state.v2().index(),
             raft_index: view.applied_index(),

@@ -6,7 +6,7 @@ use crate::api::service::Api;
 use crate::node::Node;
 use crate::platform::WatchedValue;
 use crate::state::v2::V2Auth;
-use crate::state::v2::{Caller, Event, Scope};
+use crate::state::v2::{Caller, V2KeyEvent, V2KeyScope};
 
 /// An open watch of the v2 API.
 pub(in crate::api) struct V2Watch {
@@ -14,7 +14,7 @@ pub(in crate::api) struct V2Watch {
     /// Identity of the client that owns the watch. In the `V2Auth::Receiver` mode, it is marked as already authorised,
     /// so later permission checks always succeed.
     caller: Caller,
-    scope: Scope,
+    scope: V2KeyScope,
     /// The v2 index of the first change that this watch has not examined yet.
     next: u64,
     closing: WatchedValue<bool>,
@@ -25,7 +25,7 @@ impl Api {
     pub(in crate::api) async fn v2_watch(
         &self,
         context: &V2RequestContext,
-        scope: Scope,
+        scope: V2KeyScope,
         index: Option<u64>,
     ) -> Result<(V2Watch, V2ResponseIndexes), V2Error> {
         let (caller, view) = self.v2_authorise_read(context, &scope).await?;
@@ -60,10 +60,10 @@ impl Drop for V2Watch {
 impl V2Watch {
     /// Waits for the next change. Returns `None` if the client has lost its permission, the watch has fallen behind the
     /// event history, or the member stops.
-    pub(in crate::api) async fn next(&mut self) -> Option<Event> {
+    pub(in crate::api) async fn next(&mut self) -> Option<V2KeyEvent> {
         loop {
             let next = self.next;
-            let has_next_change = |view: &crate::node::View| view.state.v2().index() >= next;
+            let has_next_change = |view: &crate::node::ReadView| view.state.v2().index() >= next;
             let view = tokio::select! {
                 biased;
                 _ = self.closing.wait_for(|closing| *closing) => return None,

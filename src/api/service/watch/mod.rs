@@ -6,9 +6,9 @@ mod responses;
 pub(in crate::api) use responses::{CancelReason, WatchReply};
 
 use super::Api;
-use super::call::{Call, CallFailure};
+use super::call::{CallContext, CallFailure};
 use super::error::ApiError;
-use crate::node::{View, WatchStream, WatchUpdate};
+use crate::node::{ReadView, WatchStream, WatchUpdate};
 use crate::pb::etcdserverpb as pb;
 use crate::planted::{Bug, planted};
 use crate::state::{ApplyError, RawRange};
@@ -67,7 +67,7 @@ struct ActiveWatch {
 impl<M, B> WatchSession<M, B>
 where
     M: Stream<Item = Option<pb::WatchRequest>> + Unpin,
-    B: Fn(&Api) -> Call,
+    B: Fn(&Api) -> CallContext,
 {
     pub(in crate::api) fn new(api: Arc<Api>, requests: M, begin_call: B) -> WatchSession<M, B> {
         let next_progress = Instant::now() + api.node.config().watch.progress;
@@ -173,7 +173,7 @@ where
 
     async fn create(
         &mut self,
-        call: &Call,
+        call: &CallContext,
         message: pb::WatchCreateRequest,
     ) -> Result<WatchReply, ApiError> {
         if message.start_revision < 0 {
@@ -329,7 +329,7 @@ where
 
     /// Cancels watch `id` if its `ended` field is set, for example because its owner lost permission. Call this only
     /// after all events that the watch may see have been queued.
-    fn cancel_if_ended(&mut self, id: i64, view: &View) {
+    fn cancel_if_ended(&mut self, id: i64, view: &ReadView) {
         let ended = self
             .watches
             .get_mut(&id)

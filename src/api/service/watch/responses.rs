@@ -2,7 +2,7 @@
 
 use super::super::call::CallFailure;
 use super::super::error::ApiError;
-use crate::node::View;
+use crate::node::ReadView;
 use crate::pb::etcdserverpb as pb;
 use crate::pb::mvccpb;
 use crate::planted::{Bug, planted};
@@ -118,7 +118,7 @@ pub(super) fn event_responses(
     id: i64,
     changes: Vec<(KvRevision, KvRecord)>,
     options: &WatchOptions,
-    view: &View,
+    view: &ReadView,
 ) -> Result<Vec<WatchReply>, ApiError> {
     let mut responses = Vec::new();
     let mut events: Vec<mvccpb::Event> = Vec::new();
@@ -160,7 +160,7 @@ fn event(
     at: KvRevision,
     record: KvRecord,
     prev_kv: bool,
-    view: &View,
+    view: &ReadView,
 ) -> Result<mvccpb::Event, ApiError> {
     let created = !record.tombstone && record.version == 1;
     let skipped = record.tombstone && planted(Bug::RequestOptionsC);
@@ -192,7 +192,7 @@ fn event(
 fn previous(
     at: KvRevision,
     record: &KvRecord,
-    view: &View,
+    view: &ReadView,
 ) -> Result<Option<mvccpb::KeyValue>, ApiError> {
     let revision = at.main - 1;
     if revision < view.state.meta().compact_revision.max(1) {

@@ -22,7 +22,7 @@ fn op_needing_new_version(value: &str) -> Op {
     let path = v2::Path::new(value).unwrap();
     Op::V2(Box::new(v2::Command {
         caller: v2::Caller::Guest,
-        op: v2::Op::Write(v2::KeyWrite::new(v2::Method::Put, path)),
+        op: v2::Op::Write(v2::KeyWrite::new(v2::V2WriteMethod::Put, path)),
     }))
 }
 

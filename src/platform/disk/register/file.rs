@@ -1,7 +1,7 @@
 //! The commit register, which holds the store's commit counter, implemented as a real file.
 
 use crate::platform::disk::file::{directory, private_file, with_path_context};
-use crate::platform::disk::slot::{REGISTER_BYTES, Slot};
+use crate::platform::disk::slot::{CommitRegisterSlot, REGISTER_BYTES};
 use std::fs::File;
 use std::io::{self, Read as _, Seek as _, SeekFrom, Write as _};
 use std::path::{Path, PathBuf};
@@ -18,34 +18,34 @@ const SLOT_STRIDE: u64 = 4096;
 const SYNC_INTERVAL: Duration = Duration::from_millis(100);
 
 #[derive(Debug)]
-pub(in crate::platform::disk) struct FileRegister(Arc<FileRegisterInner>);
+pub(in crate::platform::disk) struct CommitRegisterFile(Arc<CommitRegisterFileInner>);
 
 #[derive(Debug)]
-struct FileRegisterInner {
+struct CommitRegisterFileInner {
     path: PathBuf,
-    state: Mutex<FileRegisterState>,
+    state: Mutex<CommitRegisterFileState>,
 }
 
 #[derive(Debug, Default)]
-struct FileRegisterState {
-    /// The open file, set by [`FileRegister::replace`].
+struct CommitRegisterFileState {
+    /// The open file, set by [`CommitRegisterFile::replace`].
     file: Option<Arc<File>>,
     /// Index (0 or 1) of the copy of the value (slot) to write next.
     next: u64,
     syncing: bool,
-    queued: Option<Slot>,
+    queued: Option<CommitRegisterSlot>,
     failure: Option<io::Error>,
 }
 
-impl FileRegister {
-    pub(in crate::platform::disk) fn new(path: PathBuf) -> FileRegister {
-        FileRegister(Arc::new(FileRegisterInner {
+impl CommitRegisterFile {
+    pub(in crate::platform::disk) fn new(path: PathBuf) -> CommitRegisterFile {
+        CommitRegisterFile(Arc::new(CommitRegisterFileInner {
             path,
             state: Mutex::default(),
         }))
     }
 
-    pub(in crate::platform::disk) fn read(&self) -> io::Result<Option<[Slot; 2]>> {
+    pub(in crate::platform::disk) fn read(&self) -> io::Result<Option<[CommitRegisterSlot; 2]>> {
         let path = &self.0.path;
         with_path_context(path, || {
             let mut file = match File::open(path) {
@@ -62,16 +62,16 @@ impl FileRegister {
         })
     }
 
-    pub(in crate::platform::disk) fn replace(&self, content: Slot) -> io::Result<()> {
+    pub(in crate::platform::disk) fn replace(&self, content: CommitRegisterSlot) -> io::Result<()> {
         let file = with_path_context(&self.0.path, || replace(&self.0.path, content))?;
-        *self.0.state() = FileRegisterState {
+        *self.0.state() = CommitRegisterFileState {
             file: Some(Arc::new(file)),
-            ..FileRegisterState::default()
+            ..CommitRegisterFileState::default()
         };
         Ok(())
     }
 
-    pub(in crate::platform::disk) fn set(&self, content: Slot) -> io::Result<()> {
+    pub(in crate::platform::disk) fn set(&self, content: CommitRegisterSlot) -> io::Result<()> {
         {
             let mut state = self.0.state();
             if let Some(failure) = state.failure.take() {
@@ -91,7 +91,7 @@ impl FileRegister {
 
 /// Syncs the commit counter's file on a blocking thread of the tokio runtime. If there is no runtime, there are no
 /// client requests to delay, so the sync runs inline.
-fn sync_in_background(shared: Arc<FileRegisterInner>) {
+fn sync_in_background(shared: Arc<CommitRegisterFileInner>) {
     #[cfg(not(simulated))]
     if let Ok(handle) = tokio::runtime::Handle::try_current() {
         handle.spawn_blocking(move || shared.sync(SYNC_INTERVAL));
@@ -100,7 +100,7 @@ fn sync_in_background(shared: Arc<FileRegisterInner>) {
     shared.sync(Duration::ZERO);
 }
 
-impl FileRegisterInner {
+impl CommitRegisterFileInner {
     /// Syncs the last write and sleeps for `pause`. If another value was queued in the meantime, writes that value and
     /// repeats.
     fn sync(&self, pause: Duration) {
@@ -129,13 +129,13 @@ impl FileRegisterInner {
         }
     }
 
-    fn state(&self) -> MutexGuard<'_, FileRegisterState> {
+    fn state(&self) -> MutexGuard<'_, CommitRegisterFileState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl FileRegisterState {
-    fn write(&self, content: Slot) -> io::Result<()> {
+impl CommitRegisterFileState {
+    fn write(&self, content: CommitRegisterSlot) -> io::Result<()> {
         let file = self.file.as_deref();
         let mut file =
             file.ok_or_else(|| io::Error::other("the register file has not been created yet"))?;
@@ -146,7 +146,7 @@ impl FileRegisterState {
 
 /// Creates the commit counter's file under a temporary name and renames it, so that a crash leaves either the old or
 /// the new file.
-fn replace(path: &Path, content: Slot) -> io::Result<File> {
+fn replace(path: &Path, content: CommitRegisterSlot) -> io::Result<File> {
     let mut name = path.as_os_str().to_owned();
     name.push(".new");
     let mut file = private_file().open(&name)?;
@@ -168,7 +168,7 @@ fn replace(path: &Path, content: Slot) -> io::Result<File> {
     Ok(file)
 }
 
-fn read_up_to(file: &mut File, slot: &mut Slot) -> io::Result<()> {
+fn read_up_to(file: &mut File, slot: &mut CommitRegisterSlot) -> io::Result<()> {
     let mut read = Vec::with_capacity(slot.len());
     file.take(slot.len() as u64).read_to_end(&mut read)?;
     slot[..read.len()].copy_from_slice(&read);
@@ -179,14 +179,14 @@ fn read_up_to(file: &mut File, slot: &mut Slot) -> io::Result<()> {
 mod tests {
     use super::*;
 
-    fn slots(register: &FileRegister) -> [u8; 2] {
+    fn slots(register: &CommitRegisterFile) -> [u8; 2] {
         register.read().unwrap().unwrap().map(|slot| slot[0])
     }
 
     #[test]
-    fn slots_are_written_alternately() {
+    fn two_copies_of_the_commit_counter_are_written_alternately() {
         let directory = tempfile::tempdir().unwrap();
-        let register = FileRegister::new(directory.path().join("register"));
+        let register = CommitRegisterFile::new(directory.path().join("register"));
         assert_eq!(register.read().unwrap(), None);
         register.replace([1; REGISTER_BYTES]).unwrap();
         assert_eq!(slots(&register), [1, 1]);
@@ -197,9 +197,9 @@ mod tests {
     }
 
     #[test]
-    fn only_the_latest_content_is_queued_during_a_sync() {
+    fn only_the_latest_commit_counter_value_is_queued_during_a_sync() {
         let directory = tempfile::tempdir().unwrap();
-        let register = FileRegister::new(directory.path().join("register"));
+        let register = CommitRegisterFile::new(directory.path().join("register"));
         register.replace([1; REGISTER_BYTES]).unwrap();
         // Simulate a write whose sync is still in progress.
         register.0.state().write([2; REGISTER_BYTES]).unwrap();
@@ -213,17 +213,22 @@ mod tests {
     }
 
     #[test]
-    fn short_file_is_zero_padded_and_io_errors_name_the_path() {
+    fn short_commit_counter_file_is_zero_padded_and_errors_name_the_path() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("register");
         std::fs::write(&path, [7; 10]).unwrap();
-        let [first, second] = FileRegister::new(path.clone()).read().unwrap().unwrap();
+        let [first, second] = CommitRegisterFile::new(path.clone())
+            .read()
+            .unwrap()
+            .unwrap();
         assert_eq!(
             (&first[..11], second),
             (&[7, 7, 7, 7, 7, 7, 7, 7, 7, 7, 0][..], [0; 64])
         );
         let below = path.join("below");
-        let error = FileRegister::new(below.clone()).replace(first).unwrap_err();
+        let error = CommitRegisterFile::new(below.clone())
+            .replace(first)
+            .unwrap_err();
         assert!(
             error.to_string().contains(&below.display().to_string()),
             "{error}"

@@ -9,18 +9,18 @@ pub(super) mod file;
 
 #[cfg(simulated)]
 use super::sim_disk::SimDisk;
-use super::slot::Slot;
-use file::FileRegister;
+use super::slot::CommitRegisterSlot;
+use file::CommitRegisterFile;
 use std::io;
 
 /// A small file next to the store that holds the commit counter. The value is kept in two copies (slots) that are
 /// written alternately, so that a crash can tear at most one. The handle is valid until the member stops or crashes.
 #[derive(Debug)]
-pub struct Register(pub(super) RegisterMedium);
+pub struct CommitRegister(pub(super) RealOrSimulatedCommitRegister);
 
 #[derive(Debug)]
-pub(super) enum RegisterMedium {
-    File(FileRegister),
+pub(super) enum RealOrSimulatedCommitRegister {
+    File(CommitRegisterFile),
     #[cfg(simulated)]
     Simulated {
         disk: SimDisk,
@@ -28,30 +28,32 @@ pub(super) enum RegisterMedium {
     },
 }
 
-impl Register {
+impl CommitRegister {
     /// Reads both copies (slots) of the stored value, or returns `None` if the file has never been created. A short
     /// file is padded with zeros.
     ///
     /// # Errors
     /// Returns an I/O error that names the file.
-    pub fn read(&self) -> io::Result<Option<[Slot; 2]>> {
+    pub fn read(&self) -> io::Result<Option<[CommitRegisterSlot; 2]>> {
         match &self.0 {
-            RegisterMedium::File(file) => file.read(),
+            RealOrSimulatedCommitRegister::File(file) => file.read(),
             #[cfg(simulated)]
-            RegisterMedium::Simulated { disk, epoch } => disk.read_register(*epoch),
+            RealOrSimulatedCommitRegister::Simulated { disk, epoch } => disk.read_register(*epoch),
         }
     }
 
     /// Atomically and durably sets both copies (slots) of the stored value to `content`. Call this once each time the
-    /// member starts, before the first [`Register::set`].
+    /// member starts, before the first [`CommitRegister::set`].
     ///
     /// # Errors
     /// Returns an I/O error that names the file.
-    pub fn replace(&self, content: Slot) -> io::Result<()> {
+    pub fn replace(&self, content: CommitRegisterSlot) -> io::Result<()> {
         match &self.0 {
-            RegisterMedium::File(file) => file.replace(content),
+            RealOrSimulatedCommitRegister::File(file) => file.replace(content),
             #[cfg(simulated)]
-            RegisterMedium::Simulated { disk, epoch } => disk.replace_register(*epoch, content),
+            RealOrSimulatedCommitRegister::Simulated { disk, epoch } => {
+                disk.replace_register(*epoch, content)
+            }
         }
     }
 
@@ -60,11 +62,13 @@ impl Register {
     ///
     /// # Errors
     /// Returns an error if this write or the sync of an earlier write failed.
-    pub fn set(&self, content: Slot) -> io::Result<()> {
+    pub fn set(&self, content: CommitRegisterSlot) -> io::Result<()> {
         match &self.0 {
-            RegisterMedium::File(file) => file.set(content),
+            RealOrSimulatedCommitRegister::File(file) => file.set(content),
             #[cfg(simulated)]
-            RegisterMedium::Simulated { disk, epoch } => disk.set_register(*epoch, content),
+            RealOrSimulatedCommitRegister::Simulated { disk, epoch } => {
+                disk.set_register(*epoch, content)
+            }
         }
     }
 }

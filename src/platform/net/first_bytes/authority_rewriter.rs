@@ -57,7 +57,7 @@ pub(in crate::platform::net) enum HttpVersion {
 
 /// Filter that sits between the socket and h2 at the start of a connection. It rewrites a URL scheme such as `http://`
 /// in the `:authority` header, which h2 would reject. All other bytes pass through unchanged and in order.
-pub(super) struct AuthorityRewriter {
+pub(super) struct Http2AuthorityRewriter {
     /// The part of the HTTP/2 connection preface that has not been received yet.
     preface: &'static [u8],
     /// Bytes that have been received but not passed on yet.
@@ -72,9 +72,9 @@ pub(super) struct AuthorityRewriter {
     done: bool,
 }
 
-impl AuthorityRewriter {
-    pub(super) fn new() -> AuthorityRewriter {
-        AuthorityRewriter {
+impl Http2AuthorityRewriter {
+    pub(super) fn new() -> Http2AuthorityRewriter {
+        Http2AuthorityRewriter {
             preface: PREFACE,
             bytes: Vec::new(),
             inspected: 0,
@@ -294,7 +294,7 @@ mod tests {
 
     /// Feeds `sent` to the rewriter in chunks of `part` bytes and returns the output.
     fn rewrite_in_chunks(sent: &[u8], part: usize) -> Vec<u8> {
-        let (mut rewriter, mut output) = (AuthorityRewriter::new(), Vec::new());
+        let (mut rewriter, mut output) = (Http2AuthorityRewriter::new(), Vec::new());
         for part in sent.chunks(part).chain([&[][..]]) {
             rewriter.feed(part);
             let mut bytes = [0; 16];
@@ -310,7 +310,7 @@ mod tests {
     }
 
     #[test]
-    fn scheme_in_authority_is_rewritten_for_every_chunk_size() {
+    fn url_scheme_in_http2_authority_is_rewritten_for_every_chunk_size() {
         for (url, host) in [
             ("http://127.0.0.1:2379", "http-@127.0.0.1:2379"),
             ("https://127.0.0.1:2379", "https-@127.0.0.1:2379"),
@@ -333,7 +333,7 @@ mod tests {
         #![proptest_config(ProptestConfig::with_cases(20_000))]
 
         #[test]
-        fn corrupt_frames_pass_through_unchanged_except_for_schemes(
+        fn rewriter_changes_nothing_but_url_schemes_even_in_corrupt_frames(
             corruptions in proptest::collection::vec((any::<proptest::sample::Index>(), any::<u8>()), 0..8),
             part in 1_usize..400,
         ) {

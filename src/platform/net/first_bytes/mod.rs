@@ -4,7 +4,7 @@
 mod authority_rewriter;
 
 pub(super) use authority_rewriter::HttpVersion;
-use authority_rewriter::{AuthorityRewriter, PREFACE};
+use authority_rewriter::{Http2AuthorityRewriter, PREFACE};
 use std::io::{Error, ErrorKind, IoSlice, Result};
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
@@ -15,14 +15,14 @@ use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, ReadBuf};
 const READ_CHUNK_BYTES: usize = 4_096;
 
 /// A stream whose HTTP version has been detected from its first bytes. Those bytes are not lost: reads return them
-/// again, filtered through [`AuthorityRewriter`].
-pub(super) struct InspectedStream<S> {
+/// again, filtered through [`Http2AuthorityRewriter`].
+pub(super) struct ProtocolDetectedStream<S> {
     stream: S,
     /// The rewriter for incoming bytes, or `None` once the rest of the stream needs no inspection.
-    rewriter: Option<AuthorityRewriter>,
+    rewriter: Option<Http2AuthorityRewriter>,
 }
 
-impl<S: AsyncRead + Unpin> InspectedStream<S> {
+impl<S: AsyncRead + Unpin> ProtocolDetectedStream<S> {
     /// Reads from `stream` until its first bytes identify the protocol.
     ///
     /// hyper waits for the HTTP/2 preface without a timeout, so a client that sends one byte could hold a connection
@@ -34,7 +34,7 @@ impl<S: AsyncRead + Unpin> InspectedStream<S> {
         mut stream: S,
         limit: Duration,
     ) -> Result<(HttpVersion, Self)> {
-        let mut rewriter = AuthorityRewriter::new();
+        let mut rewriter = Http2AuthorityRewriter::new();
         let detection = tokio::time::timeout(limit, async {
             loop {
                 if let Some(protocol) = rewriter.protocol() {
@@ -53,11 +53,11 @@ impl<S: AsyncRead + Unpin> InspectedStream<S> {
         };
         let protocol = detection.await.map_err(timed_out)??;
         let rewriter = Some(rewriter);
-        Ok((protocol, InspectedStream { stream, rewriter }))
+        Ok((protocol, ProtocolDetectedStream { stream, rewriter }))
     }
 }
 
-impl<S: AsyncRead + Unpin> AsyncRead for InspectedStream<S> {
+impl<S: AsyncRead + Unpin> AsyncRead for ProtocolDetectedStream<S> {
     fn poll_read(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
@@ -83,7 +83,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for InspectedStream<S> {
     }
 }
 
-impl<S: AsyncWrite + Unpin> AsyncWrite for InspectedStream<S> {
+impl<S: AsyncWrite + Unpin> AsyncWrite for ProtocolDetectedStream<S> {
     fn poll_write(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,

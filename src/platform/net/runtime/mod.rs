@@ -4,17 +4,17 @@ mod coalescing;
 
 pub(super) use coalescing::CoalescingExecutor;
 
-use crate::platform::Sleep;
+use crate::platform::SingleTimerSleep;
 use std::pin::Pin;
 use std::time::{Duration, Instant};
 
 /// A hyper timer on top of real or simulated tokio. hyper's keepalive panics without a timer.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Timer;
+pub struct HyperTimer;
 
-impl hyper::rt::Timer for Timer {
+impl hyper::rt::Timer for HyperTimer {
     fn sleep(&self, duration: Duration) -> Pin<Box<dyn hyper::rt::Sleep>> {
-        Box::pin(Sleep::new(duration))
+        Box::pin(SingleTimerSleep::new(duration))
     }
 
     fn sleep_until(&self, deadline: Instant) -> Pin<Box<dyn hyper::rt::Sleep>> {
@@ -23,13 +23,13 @@ impl hyper::rt::Timer for Timer {
     }
 }
 
-impl hyper::rt::Sleep for Sleep {}
+impl hyper::rt::Sleep for SingleTimerSleep {}
 
 /// A hyper executor that spawns on real or simulated tokio. The one in hyper-util supports only the real tokio.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Executor;
+pub struct HyperExecutor;
 
-impl<F> hyper::rt::Executor<F> for Executor
+impl<F> hyper::rt::Executor<F> for HyperExecutor
 where
     F: Future + Send + 'static,
     F::Output: Send + 'static,

@@ -40,9 +40,9 @@ impl TranscriptRunner {
             peer_urls: vec!["http://p1".to_owned()],
             ..MemberRecord::default()
         };
-        let image = Image {
+        let image = StateImage {
             members: BTreeMap::from([(1, first)]),
-            ..Image::default()
+            ..StateImage::default()
         };
         TranscriptRunner {
             state: State::restore(image.clone()),
@@ -104,7 +104,7 @@ impl TranscriptRunner {
             "anon" => return Caller::ANONYMOUS,
             "internal" => {
                 return Caller {
-                    identity: Identity::Internal,
+                    identity: CallerIdentity::Internal,
                     auth_revision: 0,
                 };
             }
@@ -127,7 +127,7 @@ impl TranscriptRunner {
             (named, Credential::Certificate)
         };
         Caller {
-            identity: Identity::User(name.into(), credential),
+            identity: CallerIdentity::User(name.into(), credential),
             auth_revision,
         }
     }
@@ -181,7 +181,7 @@ impl TranscriptRunner {
         let applied = self.commit(caller, Op::Authenticate(login));
         assert!(applied.events.is_empty(), "a login must produce no events");
         match applied.result {
-            Ok(Response::Authenticated(key)) => {
+            Ok(ApplyResponse::Authenticated(key)) => {
                 assert_eq!(
                     key,
                     TokenKey {
@@ -197,8 +197,8 @@ impl TranscriptRunner {
                 self.tokens.insert(token, (key, epoch));
                 format!("token of epoch {epoch}")
             }
-            Ok(Response::AuthenticateAgain) => "compare again".to_owned(),
-            Ok(Response::Admitted(revision)) => {
+            Ok(ApplyResponse::AuthenticateAgain) => "compare again".to_owned(),
+            Ok(ApplyResponse::Admitted(revision)) => {
                 assert_eq!(revision, self.state.auth_revision());
                 "ok".to_owned()
             }
@@ -226,7 +226,7 @@ impl TranscriptRunner {
         assert_ne!(meta.digest, before.meta().digest);
         if applied.result.is_err() {
             let mut image = before.image();
-            image.meta = Meta {
+            image.meta = StateMeta {
                 applied_index: index,
                 applied_term: 1,
                 digest: meta.digest,
@@ -238,7 +238,7 @@ impl TranscriptRunner {
                 "a rejected entry changed the state"
             );
         }
-        let auth_changed = applied.events.contains(&Event::AuthChanged);
+        let auth_changed = applied.events.contains(&StateEvent::AuthChanged);
         assert_eq!(auth_changed, meta.generation != before.meta().generation);
         assert_eq!(
             self.state,
@@ -268,12 +268,12 @@ fn check(transcript: &str) {
 }
 
 #[test]
-fn user_changes_are_validated_in_etcds_order() {
+fn invalid_user_changes_fail_with_the_same_errors_as_in_etcd() {
     check(include_str!("../testdata/users.txt"));
 }
 
 #[test]
-fn role_changes_are_validated_in_etcds_order() {
+fn invalid_role_changes_fail_with_the_same_errors_as_in_etcd() {
     check(include_str!("../testdata/roles.txt"));
 }
 
@@ -283,7 +283,7 @@ fn enabling_auth_needs_root_and_disabling_it_invalidates_tokens() {
 }
 
 #[test]
-fn tokens_become_invalid_when_the_users_epoch_changes() {
+fn tokens_become_invalid_after_password_change_or_user_deletion() {
     check(include_str!("../testdata/credentials.txt"));
 }
 
@@ -293,7 +293,7 @@ fn simple_tokens_are_refreshed_expired_and_evicted_by_log_entries() {
 }
 
 #[test]
-fn grants_cover_exactly_their_key_ranges() {
+fn permission_grants_cover_exactly_their_key_ranges() {
     check(include_str!("../testdata/ranges.txt"));
 }
 
@@ -318,7 +318,7 @@ fn alarms_block_requests_until_they_are_cleared() {
 }
 
 #[test]
-fn leases_track_their_keys_and_require_permission_on_them() {
+fn leases_track_attached_keys_and_lease_calls_need_permission_on_those_keys() {
     check(include_str!("../testdata/leases.txt"));
 }
 

@@ -128,7 +128,13 @@ fn verb(words: &mut WordReader<'_>) -> TranscriptCommand {
         "disable" => TranscriptCommand::Apply(Op::AuthDisable),
         "login" => TranscriptCommand::Login(login(words)),
         "refresh" => TranscriptCommand::Refresh(words.rest()),
-        "expire" => TranscriptCommand::Expire(words.rest().iter().map(|word| due(word)).collect()),
+        "expire" => TranscriptCommand::Expire(
+            words
+                .rest()
+                .iter()
+                .map(|word| expiry_argument(word))
+                .collect(),
+        ),
         "tokens" => TranscriptCommand::Tokens,
         "user-add" => TranscriptCommand::Apply(Op::UserAdd(user_add(words))),
         "user-delete" => TranscriptCommand::Apply(Op::UserDelete(words.text().into())),
@@ -414,19 +420,19 @@ fn compare(words: &mut WordReader<'_>) -> Compare {
     let field = words.next();
     let range = raw_range(words);
     let relation = match words.next() {
-        "=" => Relation::Equal,
-        "!=" => Relation::NotEqual,
-        ">" => Relation::Greater,
-        "<" => Relation::Less,
+        "=" => CompareOperator::Equal,
+        "!=" => CompareOperator::NotEqual,
+        ">" => CompareOperator::Greater,
+        "<" => CompareOperator::Less,
         relation => panic!("unknown relation {relation:?}"),
     };
     let mut number = || words.next().parse().expect("the operand is a number");
     let operand = match field {
-        "version" => Operand::Version(number()),
-        "create" => Operand::Create(number()),
-        "mod" => Operand::Mod(number()),
-        "lease" => Operand::Lease(number()),
-        "value" => Operand::Value(words.bytes()),
+        "version" => CompareOperand::Version(number()),
+        "create" => CompareOperand::Create(number()),
+        "mod" => CompareOperand::Mod(number()),
+        "lease" => CompareOperand::Lease(number()),
+        "value" => CompareOperand::Value(words.bytes()),
         field => panic!("unknown field {field:?}"),
     };
     Compare {
@@ -437,7 +443,7 @@ fn compare(words: &mut WordReader<'_>) -> Compare {
 }
 
 /// Parses one argument of the `expire` command, which has the form `TOKEN_NAME=REFRESH_COUNT`.
-fn due(word: &str) -> (String, u64) {
+fn expiry_argument(word: &str) -> (String, u64) {
     let (token, count) = word
         .split_once('=')
         .expect("an argument of expire has the form token=count");

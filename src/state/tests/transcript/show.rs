@@ -5,36 +5,38 @@ use bytes::Bytes;
 use std::fmt::Display;
 
 /// Formats the response to an applied log entry, with the revision and watch events that a client would see.
-pub(super) fn response(response: &Response, state: &State, events: &str) -> String {
+pub(super) fn response(response: &ApplyResponse, state: &State, events: &str) -> String {
     match response {
-        Response::Done => format!("ok, auth revision {}{events}", state.auth_revision()),
-        Response::Put(previous) => {
+        ApplyResponse::Done => format!("ok, auth revision {}{events}", state.auth_revision()),
+        ApplyResponse::Put(previous) => {
             let previous = previous
                 .as_ref()
                 .map_or(String::new(), |kv| format!(", was {}", pair(kv)));
             format!("revision {}{previous}{events}", state.meta().kv_revision)
         }
-        Response::DeleteRange(deletion) => {
+        ApplyResponse::DeleteRange(deletion) => {
             format!(
                 "revision {}, {}{events}",
                 state.meta().kv_revision,
                 deleted(deletion)
             )
         }
-        Response::Txn(response) => {
+        ApplyResponse::Txn(response) => {
             format!(
                 "revision {}, {}{events}",
                 state.meta().kv_revision,
                 txn(response)
             )
         }
-        Response::Members(_) => members(state),
-        Response::V2(_) => panic!("transcripts have no v2 API"),
-        Response::ClusterVersion(version) => format!("version {version}"),
-        Response::LeaseGranted(LeaseGrant { id, ttl }) => format!("lease {id} for {ttl} s"),
-        Response::LeaseRenewed(Some(ttl)) => format!("renewed for {ttl} s"),
-        Response::LeaseRenewed(None) => "no such lease".to_owned(),
-        Response::Admitted(_) | Response::Authenticated(_) | Response::AuthenticateAgain => {
+        ApplyResponse::Members(_) => members(state),
+        ApplyResponse::V2(_) => panic!("transcripts have no v2 API"),
+        ApplyResponse::ClusterVersion(version) => format!("version {version}"),
+        ApplyResponse::LeaseGranted(LeaseGrant { id, ttl }) => format!("lease {id} for {ttl} s"),
+        ApplyResponse::LeaseRenewed(Some(ttl)) => format!("renewed for {ttl} s"),
+        ApplyResponse::LeaseRenewed(None) => "no such lease".to_owned(),
+        ApplyResponse::Admitted(_)
+        | ApplyResponse::Authenticated(_)
+        | ApplyResponse::AuthenticateAgain => {
             panic!("login responses are formatted by the runner's login method")
         }
     }
@@ -42,11 +44,11 @@ pub(super) fn response(response: &Response, state: &State, events: &str) -> Stri
 
 /// Formats the put and delete events as text to append to a formatted response. Returns an empty string if there are
 /// none.
-pub(super) fn events(events: &[Event]) -> String {
-    let show = |event: &Event| match event {
-        Event::Put(kv) => Some(format!("{}@{}", pair(kv), kv.mod_revision)),
-        Event::Delete(key, revision) => Some(format!("-{}@{revision}", escape(key))),
-        Event::AuthChanged => None,
+pub(super) fn events(events: &[StateEvent]) -> String {
+    let show = |event: &StateEvent| match event {
+        StateEvent::Put(kv) => Some(format!("{}@{}", pair(kv), kv.mod_revision)),
+        StateEvent::Delete(key, revision) => Some(format!("-{}@{revision}", escape(key))),
+        StateEvent::AuthChanged => None,
     };
     let shown: Vec<String> = events.iter().filter_map(show).collect();
     if shown.is_empty() {
@@ -200,7 +202,7 @@ pub(super) fn login_record(record: Option<LoginRecord>) -> String {
 
 /// Formats the state's internal metadata, which no client response shows.
 pub(super) fn meta(state: &State) -> String {
-    let Meta {
+    let StateMeta {
         auth_enabled,
         auth_revision,
         generation,

@@ -1,10 +1,10 @@
 //! Reads a backup file in any supported format, written by Gatehouse or by etcd.
 
 use super::error::BackupError;
-use super::etcd::EtcdFile;
+use super::etcd::EtcdSnapshotFile;
 use super::legacy::{self, LegacyBackupFile};
 use super::status::BackupStatus;
-use crate::storage::snapshot::RawRow;
+use crate::storage::snapshot::EncodedSnapshotRow;
 use std::io::{Read, Seek, SeekFrom};
 
 /// A backup file opened for reading, in etcd's snapshot format or the legacy Gatehouse format.
@@ -12,7 +12,7 @@ pub struct BackupFile<F>(BackupFormat<F>);
 
 enum BackupFormat<F> {
     Legacy(LegacyBackupFile<F>),
-    Etcd(Box<EtcdFile<F>>),
+    Etcd(Box<EtcdSnapshotFile<F>>),
 }
 
 impl<F: Read + Seek> BackupFile<F> {
@@ -26,7 +26,7 @@ impl<F: Read + Seek> BackupFile<F> {
         let kind = if legacy::has_magic(&mut file)? {
             BackupFormat::Legacy(LegacyBackupFile::open(file, length)?)
         } else {
-            BackupFormat::Etcd(Box::new(EtcdFile::open(file, length)?))
+            BackupFormat::Etcd(Box::new(EtcdSnapshotFile::open(file, length)?))
         };
         Ok(BackupFile(kind))
     }
@@ -48,7 +48,9 @@ impl<F: Read + Seek> BackupFile<F> {
     /// # Errors
     /// Fails in the same cases as [`BackupFile::open`], because a matching checksum does not prove that the contents
     /// are valid.
-    pub(in crate::storage) fn rows(&mut self) -> Result<Option<Vec<RawRow>>, BackupError> {
+    pub(in crate::storage) fn rows(
+        &mut self,
+    ) -> Result<Option<Vec<EncodedSnapshotRow>>, BackupError> {
         match &mut self.0 {
             BackupFormat::Legacy(file) => file.rows(),
             BackupFormat::Etcd(file) => file.rows(),

@@ -11,7 +11,7 @@ use crate::pb::gatehousepb as pb;
 use crate::storage::record::decode_meta;
 use crate::storage::row_checksum::verify_checksum;
 use crate::storage::snapshot::part::{CHECKSUM_START, checksum, rows_from_pb};
-use crate::storage::snapshot::{RawRow, RowTable};
+use crate::storage::snapshot::{EncodedSnapshotRow, SnapshotRowTable};
 use crate::storage::tables::{BACKUP_FORMAT, META, STATE_KEY};
 use bytes::Bytes;
 use prost::Message as _;
@@ -87,7 +87,7 @@ impl<F: Read + Seek> LegacyBackupFile<F> {
     /// # Errors
     /// Returns a [`BackupError`] if the part is unreadable or invalid. A matching file checksum does not prove that the
     /// parts are valid.
-    pub(super) fn rows(&mut self) -> Result<Option<Vec<RawRow>>, BackupError> {
+    pub(super) fn rows(&mut self) -> Result<Option<Vec<EncodedSnapshotRow>>, BackupError> {
         const INVALID_PART: BackupError =
             BackupError::Damaged("a part has an invalid length, encoding, number or checksum");
         if self.ended {
@@ -119,8 +119,11 @@ impl<F: Read + Seek> LegacyBackupFile<F> {
     pub(super) fn status(mut self) -> Result<BackupStatus, BackupError> {
         let (mut revision, mut total_keys) = (None, 0);
         while let Some(rows) = self.rows()? {
-            total_keys += rows.iter().filter(|row| row.table == RowTable::Kv).count() as u64;
-            if let Some(state) = rows.iter().find(|row| row.table == RowTable::State) {
+            total_keys += rows
+                .iter()
+                .filter(|row| row.table == SnapshotRowTable::Kv)
+                .count() as u64;
+            if let Some(state) = rows.iter().find(|row| row.table == SnapshotRowTable::State) {
                 let meta = verify_checksum(META, &STATE_KEY, &state.value).and_then(decode_meta);
                 revision = meta.ok().map(|meta| meta.kv_revision);
             }

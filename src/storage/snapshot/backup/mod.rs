@@ -9,6 +9,6 @@ mod legacy;
 mod status;
 
 pub use error::BackupError;
-pub use etcd::Backup;
+pub use etcd::BackupStream;
 pub use file::BackupFile;
 pub use status::BackupStatus;

@@ -3,7 +3,9 @@
 use super::steps::{add_client, add_fault, add_small_calls, labelled, up_to};
 use crate::fuzz::ops::{plain_get, plain_put};
 use crate::fuzz::steps::repeated;
-use crate::plan::{Direction, FaultKind, MemberRole, MemberSelector, Plan, Span, Step};
+use crate::plan::{
+    FaultKind, LinkDirection, MemberRole, MemberSelector, Plan, PlanStep, RandomRange,
+};
 use crate::rng::Rng;
 use gatehouse_judge::record::Op;
 
@@ -11,7 +13,7 @@ use gatehouse_judge::record::Op;
 pub(super) fn high_latency(plan: &mut Plan, rng: &mut Rng) {
     let high = rng.one_of(&[50, 100, 180, 250, 300, 300]);
     let low = high * rng.between(5, 10) / 10;
-    plan.network.latency_ms = Span { low, high };
+    plan.network.latency_ms = RandomRange { low, high };
     plan.cluster.tls = rng.chance(0.5);
     if rng.chance(0.5) {
         plan.cluster.sync_ms = Some(up_to(rng.between(20, 200), 2));
@@ -46,7 +48,7 @@ pub(super) fn low_bandwidth(plan: &mut Plan, rng: &mut Rng) {
     for writer in 1..=writers {
         let name = format!("large-{writer}");
         let step = repeated(plain_put(&name, &"v".repeat(bytes)), rng.between(1, 2), 300);
-        let steps = vec![Step::plain(plain_get(&name)), step];
+        let steps = vec![PlanStep::plain(plain_get(&name)), step];
         add_client(plan, &name, MemberSelector::One(rng.between(1, 3)), steps);
     }
     add_small_calls(plan, 3, 1_000);
@@ -61,7 +63,7 @@ fn add_outage(plan: &mut Plan, rng: &mut Rng) {
     let kind = if rng.chance(0.5) {
         FaultKind::Kill { member }
     } else {
-        let direction = rng.one_of(&[Direction::Both, Direction::OneWay]);
+        let direction = rng.one_of(&[LinkDirection::Both, LinkDirection::OneWay]);
         FaultKind::CutOff { member, direction }
     };
     if rng.chance(0.6) {

@@ -4,7 +4,7 @@
 use super::steps::{add_client, add_fault, add_small_calls, labelled, up_to};
 use crate::fuzz::ops::{add_user, plain_get, plain_put, plain_txn};
 use crate::fuzz::steps::{LEADER, after, after_pause, exactly, repeated, set_delay};
-use crate::plan::{Direction, FaultKind, MemberRole, MemberSelector, Plan, Step};
+use crate::plan::{FaultKind, LinkDirection, MemberRole, MemberSelector, Plan, PlanStep};
 use crate::rng::Rng;
 use gatehouse_judge::record::Op;
 
@@ -23,9 +23,9 @@ pub(super) fn compaction_under_load(plan: &mut Plan, rng: &mut Rng) {
     let compact = Op::Compact {
         revision: revision_after(rounds),
     };
-    let mut steps = vec![overwrite(rounds), Step::plain(compact)];
+    let mut steps = vec![overwrite(rounds), PlanStep::plain(compact)];
     if rng.chance(0.3) {
-        let mut defragment = Step::plain(Op::Defragment {});
+        let mut defragment = PlanStep::plain(Op::Defragment {});
         defragment.when.member = Some(MemberSelector::Named(MemberRole::Follower));
         steps.push(defragment);
     }
@@ -50,7 +50,7 @@ pub(super) fn crash_in_compaction(plan: &mut Plan, rng: &mut Rng) {
     };
     let steps = vec![
         overwrite(rounds),
-        Step::plain(delete),
+        PlanStep::plain(delete),
         labelled(compact, "compacted"),
         after(800, 800, plain_get("k1")),
     ];
@@ -74,7 +74,7 @@ pub(super) fn crash_in_defragmentation(plan: &mut Plan, rng: &mut Rng) {
     let steps = vec![
         overwrite(rng.between(1, 5)),
         labelled(plain_put("last", "1"), "written"),
-        Step::plain(Op::Defragment {}),
+        PlanStep::plain(Op::Defragment {}),
         after(500, 500, plain_get("last")),
     ];
     add_client(plan, "bulk", MemberSelector::One(1), steps);
@@ -97,7 +97,7 @@ pub(super) fn replaced_snapshot(plan: &mut Plan, rng: &mut Rng) {
         plan.cluster.snapshot_part_bytes,
     ) = (4, 100);
     let user = "alice";
-    plan.setup.push(Step::plain(add_user(user)));
+    plan.setup.push(PlanStep::plain(add_user(user)));
     let move_leader = |to, pause_ms| {
         let mut step = after_pause(exactly(pause_ms), Op::MoveLeader { to });
         step.when.member = Some(LEADER);
@@ -115,7 +115,7 @@ pub(super) fn replaced_snapshot(plan: &mut Plan, rng: &mut Rng) {
         after(500, 500, plain_get("first")),
     ];
     add_client(plan, "bulk", MemberSelector::Rotate(vec![1, 2]), steps);
-    let (member, direction) = (MemberSelector::One(3), Direction::Both);
+    let (member, direction) = (MemberSelector::One(3), LinkDirection::Both);
     add_fault(
         plan,
         FaultKind::CutOff { member, direction },
@@ -128,7 +128,7 @@ pub(super) fn replaced_snapshot(plan: &mut Plan, rng: &mut Rng) {
 }
 
 /// Returns a step that sends `rounds` transactions, each of which overwrites the same keys.
-fn overwrite(rounds: u64) -> Step {
+fn overwrite(rounds: u64) -> PlanStep {
     let puts = (0..KEYS).map(|key| plain_put(&format!("k{key}"), "v"));
     repeated(plain_txn(puts.collect()), rounds, 0)
 }

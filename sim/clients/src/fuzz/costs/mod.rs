@@ -10,9 +10,9 @@ mod maintenance;
 mod steps;
 
 use super::ops::{add_user, grant_role};
-use super::profile::Profile;
+use super::profile::FuzzProfile;
 use super::steps::login_step;
-use crate::plan::{LivenessCheck, Plan, Step};
+use crate::plan::{LivenessCheck, Plan, PlanStep};
 use crate::rng::Rng;
 use gatehouse_judge::record::Op;
 use steps::up_to;
@@ -25,8 +25,8 @@ const MODERATE_SHARE: f64 = 0.1;
 
 /// Decides whether to generate a plan that is dedicated to a slow network, slow disks or slow CPUs. The `jwt` and `v2`
 /// profiles have no such plans.
-pub(super) fn is_cost_plan(profile: Profile, rng: &mut Rng) -> bool {
-    rng.chance(COST_PLAN_SHARE) && !matches!(profile, Profile::Jwt | Profile::V2)
+pub(super) fn is_cost_plan(profile: FuzzProfile, rng: &mut Rng) -> bool {
+    rng.chance(COST_PLAN_SHARE) && !matches!(profile, FuzzProfile::Jwt | FuzzProfile::V2)
 }
 
 /// For some seeds, limits the bandwidth and slows down disk syncs and CPUs. The slowdown is small enough to be safe
@@ -70,7 +70,7 @@ fn enable_auth(plan: &mut Plan) {
         grant_role("root", "root"),
         Op::AuthEnable {},
     ];
-    plan.setup.extend(setup.map(Step::plain));
+    plan.setup.extend(setup.map(PlanStep::plain));
     for client in &mut plan.clients {
         client.steps.insert(0, login_step("root"));
     }

@@ -2,16 +2,21 @@
 
 use crate::fuzz::ops::{plain_get, plain_put};
 use crate::fuzz::steps::{exactly, new_client, repeated};
-use crate::plan::{Fault, FaultKind, FaultTime, MemberSelector, Plan, Span, Step};
+use crate::plan::{Fault, FaultKind, FaultTime, MemberSelector, Plan, PlanStep, RandomRange};
 use gatehouse_judge::record::Op;
 
-pub(super) fn labelled(op: Op, label: &str) -> Step {
-    let mut step = Step::plain(op);
+pub(super) fn labelled(op: Op, label: &str) -> PlanStep {
+    let mut step = PlanStep::plain(op);
     step.when.label = Some(label.to_owned());
     step
 }
 
-pub(super) fn add_client(plan: &mut Plan, name: &str, member: MemberSelector, steps: Vec<Step>) {
+pub(super) fn add_client(
+    plan: &mut Plan,
+    name: &str,
+    member: MemberSelector,
+    steps: Vec<PlanStep>,
+) {
     plan.clients.push(new_client(name, member, steps));
 }
 
@@ -43,7 +48,7 @@ pub(super) fn add_fault(
 }
 
 /// Returns the inclusive range from `high / divisor` to `high`.
-pub(super) fn up_to(high: u64, divisor: u64) -> Span {
+pub(super) fn up_to(high: u64, divisor: u64) -> RandomRange {
     let low = high / divisor;
-    Span { low, high }
+    RandomRange { low, high }
 }

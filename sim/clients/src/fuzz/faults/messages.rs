@@ -2,7 +2,7 @@
 
 use crate::fuzz::focused_builder::FocusedPlanBuilder;
 use crate::fuzz::steps::exactly;
-use crate::plan::{Cluster, Fault, FaultKind, FaultTime, MessageFaultRates, Span};
+use crate::plan::{ClusterSpec, Fault, FaultKind, FaultTime, MessageFaultRates, RandomRange};
 use crate::rng::Rng;
 
 /// Fraction of the broad plans in which messages between members are lost, delayed or duplicated.
@@ -18,7 +18,7 @@ const FOR_MS_MAX: u64 = 6_000;
 
 /// For some seeds, adds a fault that drops, delays or duplicates messages. The fault goes at the end of the list, so
 /// that the random choices for the other faults stay the same.
-pub(in crate::fuzz) fn add_broad(faults: &mut Vec<Fault>, cluster: &Cluster, rng: &mut Rng) {
+pub(in crate::fuzz) fn add_broad(faults: &mut Vec<Fault>, cluster: &ClusterSpec, rng: &mut Rng) {
     if cluster.members == 1 || !rng.chance(SEED_SHARE) {
         return;
     }
@@ -28,7 +28,7 @@ pub(in crate::fuzz) fn add_broad(faults: &mut Vec<Fault>, cluster: &Cluster, rng
         lost,
         twice,
         late,
-        ms: Span {
+        ms: RandomRange {
             low: 0,
             high: rng.one_of(&[20, 100, 800]),
         },
@@ -49,7 +49,7 @@ pub(super) fn add_focused(builder: &mut FocusedPlanBuilder, rng: &mut Rng) {
         lost: rng.one_of(&[0.0, 0.1]),
         twice: rng.one_of(&[0.0, 0.3]),
         late: rng.one_of(&[0.15, 0.4]),
-        ms: Span {
+        ms: RandomRange {
             low: 0,
             high: rng.one_of(&[150, 500]),
         },

@@ -4,10 +4,10 @@ use super::messages;
 use crate::fuzz::choices::WeightedChoices;
 use crate::fuzz::config;
 use crate::fuzz::focused_builder::FocusedPlanBuilder;
-use crate::fuzz::profile::Profile;
+use crate::fuzz::profile::FuzzProfile;
 use crate::fuzz::steps::{LEADER, after, set_delay};
 use crate::fuzz::topics::membership;
-use crate::plan::{Direction, FaultKind, MemberSelector, Span};
+use crate::plan::{FaultKind, LinkDirection, MemberSelector, RandomRange};
 use crate::rng::Rng;
 use gatehouse_judge::record::Op;
 
@@ -33,11 +33,11 @@ pub(in crate::fuzz) enum Nemesis {
 }
 
 impl Nemesis {
-    pub(in crate::fuzz) fn choose(profile: Profile, rng: &mut Rng) -> Nemesis {
+    pub(in crate::fuzz) fn choose(profile: FuzzProfile, rng: &mut Rng) -> Nemesis {
         let (network, disks) = match profile {
-            Profile::Disk => (0, 2),
-            Profile::Default => (1, 2),
-            Profile::Auth | Profile::Jwt | Profile::V2 => (1, 1),
+            FuzzProfile::Disk => (0, 2),
+            FuzzProfile::Default => (1, 2),
+            FuzzProfile::Auth | FuzzProfile::Jwt | FuzzProfile::V2 => (1, 1),
         };
         let weighted = [
             (4 * network, Nemesis::None),
@@ -120,7 +120,7 @@ fn outage(builder: &mut FocusedPlanBuilder, rng: &mut Rng) {
 fn snapshot(builder: &mut FocusedPlanBuilder, rng: &mut Rng) {
     let lagging_member = rng.between(1, 3);
     builder.lagging_member = Some(lagging_member);
-    let (member, direction) = (MemberSelector::One(lagging_member), Direction::Both);
+    let (member, direction) = (MemberSelector::One(lagging_member), LinkDirection::Both);
     let (start_ms, downtime_ms) = (rng.between(100, 500), rng.between(400, 900));
     if rng.chance(0.4) {
         builder.add_fault(FaultKind::Kill { member }, start_ms, downtime_ms);
@@ -171,7 +171,7 @@ fn interrupt_transfer(
         &mut builder.plan.windows,
         name,
         None,
-        Span { low: 10, high: 40 },
+        RandomRange { low: 10, high: 40 },
     );
     let member = if rng.chance(0.8) {
         MemberSelector::One(lagging_member)
@@ -193,11 +193,11 @@ fn lag(builder: &mut FocusedPlanBuilder, rng: &mut Rng) {
     let slow = FaultKind::SlowLink {
         a: (1..=3).filter(|member| *member != lagging_member).collect(),
         b: vec![lagging_member],
-        ms: Span {
+        ms: RandomRange {
             low: 10,
             high: rng.one_of(&[40, 120]),
         },
-        direction: Direction::OneWay,
+        direction: LinkDirection::OneWay,
     };
     builder.add_fault(slow, rng.between(0, 200), builder.duration_ms);
 }

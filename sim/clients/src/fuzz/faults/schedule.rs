@@ -3,11 +3,11 @@
 
 use crate::fuzz::choices::WeightedChoices;
 use crate::fuzz::config::drift;
-use crate::fuzz::profile::Profile;
+use crate::fuzz::profile::FuzzProfile;
 use crate::fuzz::steps::{LEADER, exactly};
 use crate::plan::{
-    Cluster, Direction, DiskOperation, Fault, FaultKind, FaultTime, MemberRole, MemberSelector,
-    Span,
+    ClusterSpec, DiskOperation, Fault, FaultKind, FaultTime, LinkDirection, MemberRole,
+    MemberSelector, RandomRange,
 };
 use crate::rng::Rng;
 
@@ -74,19 +74,23 @@ const CLOCKS: [(u64, FaultChoice); 2] = [(1, FaultChoice::ClockDrift), (1, Fault
 const FREQUENT_CLOCK_FAULTS: [(u64, FaultChoice); 2] =
     [(6, FaultChoice::ClockDrift), (14, FaultChoice::ClockJump)];
 
-fn fault_choices(profile: Profile, rng: &mut Rng) -> WeightedChoices<FaultChoice> {
+fn fault_choices(profile: FuzzProfile, rng: &mut Rng) -> WeightedChoices<FaultChoice> {
     let all = match profile {
-        Profile::Default => [&CRASHES[..], &NETWORK, &DISKS, &CLOCKS].concat(),
-        Profile::Auth | Profile::V2 => [&CRASHES[..1], &NETWORK, &CLOCKS].concat(),
-        Profile::Disk => [&CRASHES[..], &NETWORK[1..3], &DISKS].concat(),
-        Profile::Jwt => [&CRASHES[..1], &NETWORK, &FREQUENT_CLOCK_FAULTS].concat(),
+        FuzzProfile::Default => [&CRASHES[..], &NETWORK, &DISKS, &CLOCKS].concat(),
+        FuzzProfile::Auth | FuzzProfile::V2 => [&CRASHES[..1], &NETWORK, &CLOCKS].concat(),
+        FuzzProfile::Disk => [&CRASHES[..], &NETWORK[1..3], &DISKS].concat(),
+        FuzzProfile::Jwt => [&CRASHES[..1], &NETWORK, &FREQUENT_CLOCK_FAULTS].concat(),
     };
     WeightedChoices::random_subset(&all, rng)
 }
 
-pub(in crate::fuzz) fn generate(profile: Profile, cluster: &Cluster, rng: &mut Rng) -> Vec<Fault> {
+pub(in crate::fuzz) fn generate(
+    profile: FuzzProfile,
+    cluster: &ClusterSpec,
+    rng: &mut Rng,
+) -> Vec<Fault> {
     let choices = fault_choices(profile, rng);
-    let min_faults = u64::from(profile == Profile::Disk);
+    let min_faults = u64::from(profile == FuzzProfile::Disk);
     let mut faults = Vec::new();
     // Limit disk corruption, so that the undamaged members always form a quorum.
     let mut may_rot = (cluster.members - 1) / 2;
@@ -133,7 +137,7 @@ fn random_timing(rng: &mut Rng) -> FaultTime {
     }
 }
 
-fn random_target(cluster: &Cluster, rng: &mut Rng) -> MemberSelector {
+fn random_target(cluster: &ClusterSpec, rng: &mut Rng) -> MemberSelector {
     match rng.between(1, 4) {
         1 => LEADER,
         2 => MemberSelector::Named(MemberRole::Follower),
@@ -141,24 +145,24 @@ fn random_target(cluster: &Cluster, rng: &mut Rng) -> MemberSelector {
     }
 }
 
-fn direction(rng: &mut Rng) -> Direction {
+fn direction(rng: &mut Rng) -> LinkDirection {
     if rng.chance(0.3) {
-        Direction::OneWay
+        LinkDirection::OneWay
     } else {
-        Direction::Both
+        LinkDirection::Both
     }
 }
 
 /// Splits the members at random into two groups. Returns `None` if one group is empty, which is always the case in a
 /// single-member cluster.
-fn sides(cluster: &Cluster, rng: &mut Rng) -> Option<(Vec<u64>, Vec<u64>)> {
+fn random_groups(cluster: &ClusterSpec, rng: &mut Rng) -> Option<(Vec<u64>, Vec<u64>)> {
     let alone = rng.between(1, cluster.members);
     let (a, b): (Vec<u64>, Vec<u64>) =
         (1..=cluster.members).partition(|member| *member == alone || rng.chance(0.3));
     (!b.is_empty()).then_some((a, b))
 }
 
-fn generate_fault(kind: FaultChoice, cluster: &Cluster, rng: &mut Rng) -> FaultKind {
+fn generate_fault(kind: FaultChoice, cluster: &ClusterSpec, rng: &mut Rng) -> FaultKind {
     let member = random_target(cluster, rng);
     match kind {
         FaultChoice::Kill | FaultChoice::KillAll => FaultKind::Kill { member },
@@ -169,7 +173,7 @@ fn generate_fault(kind: FaultChoice, cluster: &Cluster, rng: &mut Rng) -> FaultK
         },
         FaultChoice::CutPeers => FaultKind::CutPeers { member: LEADER },
         FaultChoice::Isolate => FaultKind::Isolate { member },
-        FaultChoice::Partition => match sides(cluster, rng) {
+        FaultChoice::Partition => match random_groups(cluster, rng) {
             Some((a, b)) => FaultKind::Partition {
                 a,
                 b,
@@ -177,17 +181,17 @@ fn generate_fault(kind: FaultChoice, cluster: &Cluster, rng: &mut Rng) -> FaultK
             },
             None => FaultKind::Isolate { member },
         },
-        FaultChoice::SlowLink => match sides(cluster, rng) {
+        FaultChoice::SlowLink => match random_groups(cluster, rng) {
             Some((a, b)) => FaultKind::SlowLink {
                 a,
                 b,
-                ms: Span { low: 10, high: 200 },
+                ms: RandomRange { low: 10, high: 200 },
                 direction: direction(rng),
             },
             None => FaultKind::Pause { member },
         },
         FaultChoice::Latency => FaultKind::Latency {
-            ms: Span { low: 1, high: 150 },
+            ms: RandomRange { low: 1, high: 150 },
         },
         FaultChoice::Loss => FaultKind::Loss { rate: 0.2 },
         FaultChoice::ClockDrift => FaultKind::ClockDrift {

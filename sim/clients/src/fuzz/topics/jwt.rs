@@ -2,8 +2,8 @@
 //! replaced by a JWT that the client signs itself.
 
 use crate::plan::{
-    Client, Cluster, ExternalJwt, Fault, FaultKind, JwtConfig, MemberSelector, Plan,
-    RunExpectations, Step,
+    ClientSpec, ClusterSpec, ExternalJwt, Fault, FaultKind, JwtConfig, MemberSelector, Plan,
+    PlanStep, RunExpectations,
 };
 use crate::rng::Rng;
 use gatehouse_judge::record::Op;
@@ -39,7 +39,7 @@ pub(in crate::fuzz) fn add_focused(plan: &mut Plan, rng: &mut Rng) {
     plan.cluster.signed_tokens = Some(config);
 }
 
-fn random_config(cluster: &Cluster, rng: &mut Rng) -> JwtConfig {
+fn random_config(cluster: &ClusterSpec, rng: &mut Rng) -> JwtConfig {
     let method = rng.one_of(&METHODS);
     let ttl_s = rng.one_of(&TTLS_S);
     // Member 1 can always sign, so that logins are possible.
@@ -57,7 +57,7 @@ fn random_config(cluster: &Cluster, rng: &mut Rng) -> JwtConfig {
 
 /// Returns whether `faults` permanently stop the only member that can issue tokens, after which no login can succeed.
 /// `docs/server.md`: "A member that has only the public key verifies tokens and does not issue them."
-fn loses_only_signer(config: &JwtConfig, cluster: &Cluster, faults: &[Fault]) -> bool {
+fn loses_only_signer(config: &JwtConfig, cluster: &ClusterSpec, faults: &[Fault]) -> bool {
     let stops_member_1 = |fault: &Fault| match &fault.kind {
         FaultKind::Kill { member } | FaultKind::DiskRot { member, .. } => {
             *member == MemberSelector::One(1) && fault.when.for_ms.is_none()
@@ -70,7 +70,12 @@ fn loses_only_signer(config: &JwtConfig, cluster: &Cluster, faults: &[Fault]) ->
 
 /// Directs most logins to members that have the JWT signing key. In clients without `retry`, replaces some logins with
 /// a JWT that the client signs itself.
-fn adapt_logins(clients: &mut [Client], config: &JwtConfig, cluster: &Cluster, rng: &mut Rng) {
+fn adapt_logins(
+    clients: &mut [ClientSpec],
+    config: &JwtConfig,
+    cluster: &ClusterSpec,
+    rng: &mut Rng,
+) {
     let signs = |member: &u64| !config.verify_only.contains(member);
     let signers: Vec<u64> = (1..=cluster.members).filter(signs).collect();
     for client in clients {
@@ -90,7 +95,7 @@ fn adapt_logins(clients: &mut [Client], config: &JwtConfig, cluster: &Cluster, r
 
 /// Replaces a login with an AuthStatus call. The client then signs a JWT for `user` itself, using the auth revision
 /// from the response.
-fn replace_login_with_external_token(step: &mut Step, user: String, rng: &mut Rng) {
+fn replace_login_with_external_token(step: &mut PlanStep, user: String, rng: &mut Rng) {
     step.op = Op::AuthStatus {};
     step.when.issue = Some(ExternalJwt {
         user,

@@ -7,7 +7,7 @@ use crate::fuzz::calls::mix::{WorkloadGenerator, grant_leases};
 use crate::fuzz::focused_builder::FocusedPlanBuilder;
 use crate::fuzz::ops::{plain_get, range_get};
 use crate::fuzz::steps::{ANY_MEMBER, after, login_step, new_client};
-use crate::plan::{Client, Step};
+use crate::plan::{ClientSpec, PlanStep};
 use crate::rng::Rng;
 use gatehouse_judge::record::{Compare, Op, Operand};
 
@@ -28,7 +28,7 @@ const WATCH_MS: u64 = 40;
 /// - compares a missing key with an empty or zero value;
 /// - reads a range whose end is not after its start;
 /// - reads its own user record, which every user may do.
-pub(in crate::fuzz) fn add_broad(setup: &[Step], clients: &mut Vec<Client>, rng: &mut Rng) {
+pub(in crate::fuzz) fn add_broad(setup: &[PlanStep], clients: &mut Vec<ClientSpec>, rng: &mut Rng) {
     if !rng.chance(SEED_SHARE) {
         return;
     }
@@ -46,7 +46,7 @@ pub(in crate::fuzz) fn add_broad(setup: &[Step], clients: &mut Vec<Client>, rng:
     };
     let mut steps = vec![login_step(user)];
     steps.extend(ops.into_iter().map(|op| match pause {
-        0 => Step::plain(op),
+        0 => PlanStep::plain(op),
         _ => after(0, pause, op),
     }));
     clients.push(new_client("surveyor", ANY_MEMBER, steps));

@@ -8,7 +8,7 @@ use crate::fuzz::choices::WeightedChoices;
 use crate::fuzz::focused_builder::FocusedPlanBuilder;
 use crate::fuzz::initial_state::LEASES;
 use crate::fuzz::steps::after;
-use crate::plan::{Client, MemberSelector, Span, Step, StepOptions};
+use crate::plan::{ClientSpec, MemberSelector, PlanStep, RandomRange, StepOptions};
 use crate::rng::Rng;
 use gatehouse_judge::record::Op;
 
@@ -42,7 +42,11 @@ const KIND_WEIGHTS: [(u64, LeaseCallKind); 5] = [
 const INITIAL_TTL_S: (u32, u32) = (6, 12);
 
 /// For some seeds, adds leases to the set-up and lease calls to the clients.
-pub(in crate::fuzz) fn add_broad(setup: &mut Vec<Step>, clients: &mut [Client], rng: &mut Rng) {
+pub(in crate::fuzz) fn add_broad(
+    setup: &mut Vec<PlanStep>,
+    clients: &mut [ClientSpec],
+    rng: &mut Rng,
+) {
     if !rng.chance(SEED_SHARE) {
         return;
     }
@@ -65,23 +69,23 @@ pub(in crate::fuzz) fn add_broad(setup: &mut Vec<Step>, clients: &mut [Client], 
 }
 
 /// Grants the initial leases in the set-up, before auth is enabled, and attaches some of the initial keys to them.
-fn add_initial_leases(setup: &mut Vec<Step>, rng: &mut Rng) {
+fn add_initial_leases(setup: &mut Vec<PlanStep>, rng: &mut Rng) {
     // Insert before the first put. If there is no put, insert before AuthEnable, after which the set-up has no
     // permissions.
-    let is_next = |step: &Step| matches!(step.op, Op::Put { .. } | Op::AuthEnable {});
+    let is_next = |step: &PlanStep| matches!(step.op, Op::Put { .. } | Op::AuthEnable {});
     let first = setup.iter().position(is_next).unwrap_or(setup.len());
     for step in &mut setup[first..] {
         attach_leases(&mut step.op, rng);
     }
     let grants = LEASES.map(|lease| {
         let ttl = rng.between_i64(INITIAL_TTL_S.0, INITIAL_TTL_S.1);
-        Step::plain(Op::LeaseGrant { lease, ttl })
+        PlanStep::plain(Op::LeaseGrant { lease, ttl })
     });
     setup.splice(first..first, grants);
 }
 
 /// Returns a step for `op` with the same token and the same pause as `step`.
-fn step_like(step: &Step, op: Op) -> Step {
+fn step_like(step: &PlanStep, op: Op) -> PlanStep {
     let StepOptions {
         after_ms,
         anonymous,
@@ -94,7 +98,7 @@ fn step_like(step: &Step, op: Op) -> Step {
         use_token_of,
         ..StepOptions::default()
     };
-    Step { op, when }
+    PlanStep { op, when }
 }
 
 fn generate_call(kinds: &WeightedChoices<LeaseCallKind>, rng: &mut Rng) -> Op {
@@ -177,7 +181,7 @@ pub(in crate::fuzz) fn add_focused_keep_alives(builder: &mut FocusedPlanBuilder,
     let cluster = &mut builder.plan.cluster;
     (cluster.members, cluster.heartbeat_ms, cluster.election_ms) = (3, 100, 1_000);
     let low = rng.one_of(&[5, 20, 30]);
-    builder.plan.network.latency_ms = Span {
+    builder.plan.network.latency_ms = RandomRange {
         low,
         high: low + 10,
     };

@@ -4,7 +4,7 @@
 use crate::fuzz::focused_builder::FocusedPlanBuilder;
 use crate::fuzz::ops::{grant_permission, grant_role};
 use crate::fuzz::steps::{ANY_MEMBER, after, login_step, new_client};
-use crate::plan::{Client, Step};
+use crate::plan::{ClientSpec, PlanStep};
 use crate::rng::Rng;
 use gatehouse_judge::record::{GrantKind, Op};
 use gatehouse_judge::text::Text;
@@ -30,7 +30,7 @@ const RELEASE_SHARE: f64 = 0.6;
 
 /// For some seeds, adds clients that compete for one lock or election. Some wait, some time out, and some let their
 /// leases expire.
-pub(in crate::fuzz) fn add_broad(clients: &mut Vec<Client>, rng: &mut Rng) {
+pub(in crate::fuzz) fn add_broad(clients: &mut Vec<ClientSpec>, rng: &mut Rng) {
     if !rng.chance(SEED_SHARE) {
         return;
     }
@@ -45,11 +45,11 @@ pub(in crate::fuzz) fn add_broad(clients: &mut Vec<Client>, rng: &mut Rng) {
     }
 }
 
-fn contender_steps(lease: i64, is_election: bool, rng: &mut Rng) -> Vec<Step> {
+fn contender_steps(lease: i64, is_election: bool, rng: &mut Rng) -> Vec<PlanStep> {
     let ttl = rng.between_i64(2, 12);
     let mut steps = vec![
         login_step("root"),
-        Step::plain(Op::LeaseGrant { lease, ttl }),
+        PlanStep::plain(Op::LeaseGrant { lease, ttl }),
     ];
     for _ in 0..rng.between(1, 2) {
         let timeout_ms = rng.one_of(&ACQUIRE_TIMEOUTS_MS);

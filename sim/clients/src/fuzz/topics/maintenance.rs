@@ -7,7 +7,7 @@ use crate::fuzz::choices::WeightedChoices;
 use crate::fuzz::focused_builder::{ANONYMOUS, FocusedPlanBuilder};
 use crate::fuzz::initial_state::USERS;
 use crate::fuzz::steps::{ANY_MEMBER, LEADER, after_pause, login_step, new_client};
-use crate::plan::{Client, Cluster, MemberSelector, Span, Step};
+use crate::plan::{ClientSpec, ClusterSpec, MemberSelector, PlanStep, RandomRange};
 use crate::rng::Rng;
 use gatehouse_judge::record::Op;
 
@@ -35,7 +35,11 @@ const KIND_WEIGHTS: [(u64, MaintenanceCallKind); 5] = [
 ];
 
 /// For some seeds, adds the maintenance clients. They are appended, so that the other clients keep their numbers.
-pub(in crate::fuzz) fn add_broad(clients: &mut Vec<Client>, cluster: &Cluster, rng: &mut Rng) {
+pub(in crate::fuzz) fn add_broad(
+    clients: &mut Vec<ClientSpec>,
+    cluster: &ClusterSpec,
+    rng: &mut Rng,
+) {
     if !rng.chance(SEED_SHARE) {
         return;
     }
@@ -53,11 +57,11 @@ fn client(
     name: &str,
     user: Option<&str>,
     choices: &WeightedChoices<MaintenanceCallKind>,
-    cluster: &Cluster,
+    cluster: &ClusterSpec,
     rng: &mut Rng,
-) -> Client {
-    let mut steps: Vec<Step> = user.map(login_step).into_iter().collect();
-    let pause = Span {
+) -> ClientSpec {
+    let mut steps: Vec<PlanStep> = user.map(login_step).into_iter().collect();
+    let pause = RandomRange {
         low: 0,
         high: rng.one_of(&PAUSES_MS),
     };
@@ -68,13 +72,13 @@ fn client(
         step.when.member = matches!(kind, MaintenanceCallKind::MoveLeader).then_some(LEADER);
         steps.push(step);
     }
-    Client {
+    ClientSpec {
         retry: user.is_some(),
         ..new_client(name, ANY_MEMBER, steps)
     }
 }
 
-fn op(kind: MaintenanceCallKind, cluster: &Cluster, rng: &mut Rng) -> Op {
+fn op(kind: MaintenanceCallKind, cluster: &ClusterSpec, rng: &mut Rng) -> Op {
     match kind {
         MaintenanceCallKind::MemberList => Op::MemberList {
             serializable: false,

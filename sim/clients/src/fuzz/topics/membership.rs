@@ -5,20 +5,20 @@
 //! focused plan, a member joins while another workload runs.
 
 use crate::fuzz::focused_builder::FocusedPlanBuilder;
-use crate::fuzz::profile::Profile;
+use crate::fuzz::profile::FuzzProfile;
 use crate::fuzz::steps::{ANY_MEMBER, LEADER, after, exactly, login_step, new_client};
-use crate::plan::{Client, Cluster, Fault, FaultKind, FaultTime, MemberSelector, Step};
+use crate::plan::{ClientSpec, ClusterSpec, Fault, FaultKind, FaultTime, MemberSelector, PlanStep};
 use crate::rng::Rng;
 use gatehouse_judge::record::Op;
 
 /// Returns the fraction of the seeds that have a membership change.
-fn seed_share(profile: Profile) -> f64 {
+fn seed_share(profile: FuzzProfile) -> f64 {
     match profile {
-        Profile::Default => 0.2,
-        Profile::Auth | Profile::Jwt => 0.1,
-        Profile::Disk => 0.3,
+        FuzzProfile::Default => 0.2,
+        FuzzProfile::Auth | FuzzProfile::Jwt => 0.1,
+        FuzzProfile::Disk => 0.3,
         // The clients of this profile use only the v2 API, which cannot change the membership.
-        Profile::V2 => 0.0,
+        FuzzProfile::V2 => 0.0,
     }
 }
 
@@ -38,9 +38,9 @@ enum MembershipChange {
 /// For some seeds, adds a client that changes the membership, and the faults that go with the change. The client is
 /// appended, so that the other clients keep their numbers.
 pub(in crate::fuzz) fn add_broad(
-    profile: Profile,
-    cluster: &mut Cluster,
-    (clients, faults): (&mut Vec<Client>, &mut Vec<Fault>),
+    profile: FuzzProfile,
+    cluster: &mut ClusterSpec,
+    (clients, faults): (&mut Vec<ClientSpec>, &mut Vec<Fault>),
     rng: &mut Rng,
 ) {
     if !rng.chance(seed_share(profile)) {
@@ -115,7 +115,7 @@ fn permanent_failure(member: u64, rng: &mut Rng) -> Fault {
 }
 
 /// Returns a client that tries to remove members as alice, who is not an admin.
-fn unauthorised_client(cluster: &Cluster, rng: &mut Rng) -> Client {
+fn unauthorised_client(cluster: &ClusterSpec, rng: &mut Rng) -> ClientSpec {
     let mut steps = vec![login_step("alice")];
     for _ in 0..rng.between(1, 4) {
         let old = rng.between(1, cluster.members);
@@ -125,18 +125,18 @@ fn unauthorised_client(cluster: &Cluster, rng: &mut Rng) -> Client {
 }
 
 /// Returns several attempts at `op`. Attempts after the first success are rejected, which is harmless.
-fn repeated_attempts(op: &Op, rng: &mut Rng) -> Vec<Step> {
+fn repeated_attempts(op: &Op, rng: &mut Rng) -> Vec<PlanStep> {
     (0..ATTEMPTS)
         .map(|_| after_random_pause(op.clone(), rng))
         .collect()
 }
 
-fn after_random_pause(op: Op, rng: &mut Rng) -> Step {
+fn after_random_pause(op: Op, rng: &mut Rng) -> PlanStep {
     after(0, rng.between(50, PAUSE_MS_MAX), op)
 }
 
-fn client(name: &str, steps: Vec<Step>) -> Client {
-    Client {
+fn client(name: &str, steps: Vec<PlanStep>) -> ClientSpec {
+    ClientSpec {
         retry: true,
         ..new_client(name, ANY_MEMBER, steps)
     }

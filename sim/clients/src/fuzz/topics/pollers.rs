@@ -5,7 +5,7 @@ use crate::fuzz::focused_builder::FocusedPlanBuilder;
 use crate::fuzz::initial_state::KEYS;
 use crate::fuzz::ops::{serializable_get, watch_with_progress};
 use crate::fuzz::steps::{LEADER, after, login_step, new_client};
-use crate::plan::{Client, Cluster, MemberSelector};
+use crate::plan::{ClientSpec, ClusterSpec, MemberSelector};
 use crate::rng::Rng;
 use gatehouse_judge::record::{HealthProbe, Op};
 
@@ -28,7 +28,11 @@ const PROBES: [HealthProbe; 4] = [
 
 /// For some seeds, adds a client that polls a random member. The target may be a spare machine that has not joined the
 /// cluster yet.
-pub(in crate::fuzz) fn add_broad(clients: &mut Vec<Client>, cluster: &Cluster, rng: &mut Rng) {
+pub(in crate::fuzz) fn add_broad(
+    clients: &mut Vec<ClientSpec>,
+    cluster: &ClusterSpec,
+    rng: &mut Rng,
+) {
     if rng.chance(SEED_SHARE) {
         let member = rng.between(1, cluster.machines());
         clients.push(poller(member, BROAD_PLAN_MS, rng));
@@ -48,7 +52,7 @@ pub(in crate::fuzz) fn add_focused(builder: &mut FocusedPlanBuilder, rng: &mut R
 
 /// Returns a client that makes `CALLS` calls to `member` within about `lasts_ms`, some with a token and some without.
 /// The client logs in at the leader, because `member` may not be running yet.
-fn poller(member: u64, lasts_ms: u64, rng: &mut Rng) -> Client {
+fn poller(member: u64, lasts_ms: u64, rng: &mut Rng) -> ClientSpec {
     let mut login = login_step(rng.one_of(&["root", "root", "alice"]));
     login.when.member = Some(LEADER);
     let mut steps = vec![login];

@@ -7,7 +7,7 @@ use crate::fuzz::calls::mix::WorkloadGenerator;
 use crate::fuzz::focused_builder::FocusedPlanBuilder;
 use crate::fuzz::ops::{add_user, login_as, plain_put, serializable_get};
 use crate::fuzz::steps::{LEADER, after};
-use crate::plan::{MemberRole, MemberSelector, Step};
+use crate::plan::{MemberRole, MemberSelector, PlanStep};
 use crate::rng::Rng;
 use gatehouse_judge::record::Op;
 
@@ -46,8 +46,8 @@ pub(in crate::fuzz) fn add_dependent_calls(builder: &mut FocusedPlanBuilder, rng
         client
             .steps
             .extend(changes.next().map(|first| after(0, pause, first)));
-        client.steps.extend(changes.map(Step::plain));
-        let mut step = Step::plain(dependent_call);
+        client.steps.extend(changes.map(PlanStep::plain));
+        let mut step = PlanStep::plain(dependent_call);
         step.when.member = Some(lagging_member.clone());
         // Store the login in another session, so that the client keeps root's token.
         step.when.session = matches!(step.op, Op::Login { .. }).then(|| "other".to_owned());

@@ -4,7 +4,7 @@ use crate::fuzz::calls::admin::AdminCallGenerator;
 use crate::fuzz::focused_builder::FocusedPlanBuilder;
 use crate::fuzz::ops::{login_as, plain_put, serializable_get};
 use crate::fuzz::steps::{ANY_MEMBER, after, after_pause, new_client};
-use crate::plan::{Client, SimpleTokenConfig, Span};
+use crate::plan::{ClientSpec, RandomRange, SimpleTokenConfig};
 use crate::rng::Rng;
 
 /// Fraction of the broad plans that test token expiry.
@@ -15,14 +15,14 @@ const BROAD_TTL_MS: u64 = 2_000;
 
 /// Time for which a client leaves its token unused, so that the next use races with the token's expiry. It is slightly
 /// longer than the TTL.
-const IDLE_UNTIL_EXPIRY_MS: Span = Span {
+const IDLE_UNTIL_EXPIRY_MS: RandomRange = RandomRange {
     low: BROAD_TTL_MS * 11 / 10,
     high: BROAD_TTL_MS * 12 / 10 + 50,
 };
 
 /// Time for which a client leaves its token unused, so that the token must have expired. A token must expire within 1.5
 /// TTLs of its last use, unless the leader has changed in that time.
-const IDLE_PAST_EXPIRY_MS: Span = Span {
+const IDLE_PAST_EXPIRY_MS: RandomRange = RandomRange {
     low: BROAD_TTL_MS * 2,
     high: BROAD_TTL_MS * 3,
 };
@@ -35,7 +35,7 @@ const PAST_EXPIRY_SHARE: f64 = 0.3;
 /// proposal to refresh a token then races with the leader's proposal to expire it. In some plans, the clients instead
 /// wait until the tokens must have expired.
 pub(in crate::fuzz) fn add_broad(
-    clients: &mut Vec<Client>,
+    clients: &mut Vec<ClientSpec>,
     tokens: &mut SimpleTokenConfig,
     rng: &mut Rng,
 ) {
@@ -57,7 +57,7 @@ pub(in crate::fuzz) fn add_broad(
         after_pause(idle_ms, op),
         again,
     ];
-    clients.push(Client {
+    clients.push(ClientSpec {
         copies: Some(copies),
         ..new_client("latecomer", ANY_MEMBER, steps)
     });

@@ -10,7 +10,7 @@ use crate::fuzz::focused_builder::FocusedPlanBuilder;
 use crate::fuzz::initial_state::{ORDINARY_USERS, RANGES};
 use crate::fuzz::ops::watch_with_progress;
 use crate::fuzz::steps::{ANY_MEMBER, after, new_client};
-use crate::plan::{Client, MemberSelector, Span, Step, StepOptions};
+use crate::plan::{ClientSpec, MemberSelector, PlanStep, RandomRange, StepOptions};
 use crate::rng::Rng;
 use gatehouse_judge::record::Op;
 
@@ -22,7 +22,7 @@ const SEED_SHARE: f64 = 0.3;
 const FOR_MS_MAX: u64 = 3_000;
 
 /// For some seeds, adds clients that watch. They are appended, so that the other clients keep their numbers.
-pub(in crate::fuzz) fn add_broad(clients: &mut Vec<Client>, rng: &mut Rng) {
+pub(in crate::fuzz) fn add_broad(clients: &mut Vec<ClientSpec>, rng: &mut Rng) {
     if !rng.chance(SEED_SHARE) {
         return;
     }
@@ -31,26 +31,26 @@ pub(in crate::fuzz) fn add_broad(clients: &mut Vec<Client>, rng: &mut Rng) {
     }
 }
 
-fn watcher(number: u64, rng: &mut Rng) -> Client {
+fn watcher(number: u64, rng: &mut Rng) -> ClientSpec {
     let mut steps = Vec::new();
     let is_anonymous = rng.chance(0.1);
     let borrows = !is_anonymous && rng.chance(0.4);
     for _ in 0..rng.between(1, 3) {
         if !is_anonymous && !borrows {
             let user = rng.one_of(&ORDINARY_USERS);
-            steps.push(Step::plain(Op::Login {
+            steps.push(PlanStep::plain(Op::Login {
                 user: user.into(),
                 password: any_password(user, rng),
             }));
         }
         let when = StepOptions {
-            after_ms: Some(Span { low: 0, high: 400 }),
+            after_ms: Some(RandomRange { low: 0, high: 400 }),
             anonymous: is_anonymous,
             use_token_of: borrows.then(|| "alice-in".to_owned()),
             ..StepOptions::default()
         };
         let op = watch(rng);
-        steps.push(Step { op, when });
+        steps.push(PlanStep { op, when });
     }
     new_client(&format!("watcher-{number}"), ANY_MEMBER, steps)
 }

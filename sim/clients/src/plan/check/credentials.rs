@@ -2,7 +2,7 @@
 
 use super::value::{CheckResult, invalid};
 use crate::plan::jwt::METHODS;
-use crate::plan::{Plan, Step};
+use crate::plan::{Plan, PlanStep};
 use gatehouse_judge::record::Op;
 
 /// Maximum JWT lifetime, in seconds. The value is ten days, which is more than a member's clock can be off in a plan.
@@ -69,7 +69,7 @@ impl Plan {
 
     /// Validates a step's `issue` field, which makes the client sign a JWT itself. The step must be an `auth-status`
     /// call, and the cluster must use JWTs.
-    pub(super) fn check_external_jwt(&self, field: &str, step: &Step) -> CheckResult {
+    pub(super) fn check_external_jwt(&self, field: &str, step: &PlanStep) -> CheckResult {
         let Some(issue) = &step.when.issue else {
             return Ok(());
         };

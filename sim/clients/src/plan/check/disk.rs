@@ -1,7 +1,7 @@
 //! Validates a plan's disk faults.
 
 use super::value::{CheckResult, invalid, latency};
-use crate::plan::{FaultKind, Plan, Span};
+use crate::plan::{FaultKind, Plan, RandomRange};
 
 /// Maximum number of disk operations that a `power-cut` fault can wait for. This corresponds to a few thousand commits
 /// to disk.
@@ -17,7 +17,7 @@ impl Plan {
     /// Checks that a quorum survives the plan's `disk-rot` and `disk-loss` faults. A member with a corrupted or lost
     /// store may never return, and is not replaced. The targets of faults are not known in advance, so each fault is
     /// assumed to hit a different member.
-    pub(super) fn check_rot(&self) -> CheckResult {
+    pub(super) fn check_quorum_survives_data_loss(&self) -> CheckResult {
         let loses_store = |kind: &FaultKind| {
             matches!(kind, FaultKind::DiskRot { .. } | FaultKind::DiskLoss { .. })
         };
@@ -63,9 +63,9 @@ fn check_count(field: &str, number: u64, max: u64) -> CheckResult {
     }
 }
 
-fn check_span(field: &str, span: Span, max: u64) -> CheckResult {
+fn check_span(field: &str, span: RandomRange, max: u64) -> CheckResult {
     if span.low > span.high {
-        let Span { low, high } = span;
+        let RandomRange { low, high } = span;
         return invalid(
             field,
             format!("the lower bound must come first in [{low}, {high}]"),

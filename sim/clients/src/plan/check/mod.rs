@@ -17,7 +17,7 @@ mod waits;
 pub use value::PlanError;
 
 use super::suggestions::no_such_bug;
-use super::{Client, Fault, FaultKind, MemberSelector, Plan, Step, VERSION};
+use super::{ClientSpec, Fault, FaultKind, MemberSelector, Plan, PlanStep, VERSION};
 use gatehouse::planted::Bug;
 use gatehouse::window::DelayWindow;
 use gatehouse_judge::marks::Mark;
@@ -69,7 +69,7 @@ impl Plan {
         for (at, fault) in self.faults.iter().enumerate() {
             self.check_fault(&format!("fault {}", at + 1), fault)?;
         }
-        self.check_rot()?;
+        self.check_quorum_survives_data_loss()?;
         self.check_waits()
     }
 
@@ -234,7 +234,7 @@ impl Plan {
     }
 
     /// Returns every step with a description of its position in the plan, for error messages.
-    fn steps(&self) -> impl Iterator<Item = (String, &Step)> {
+    fn steps(&self) -> impl Iterator<Item = (String, &PlanStep)> {
         let setup = self
             .setup
             .iter()
@@ -317,7 +317,7 @@ impl Plan {
         Ok(())
     }
 
-    fn check_step(&self, field: &str, step: &Step) -> CheckResult {
+    fn check_step(&self, field: &str, step: &PlanStep) -> CheckResult {
         let when = &step.when;
         if let Some(members) = &when.member {
             self.check_members(&format!("{field}, member"), members)?;
@@ -394,7 +394,7 @@ impl Plan {
     }
 
     fn check_labels(&self) -> CheckResult {
-        let copied = |client: &&Client| {
+        let copied = |client: &&ClientSpec| {
             client.copies.is_some() && client.steps.iter().any(|step| step.when.label.is_some())
         };
         if let Some(client) = self.clients.iter().find(copied) {
@@ -403,7 +403,7 @@ impl Plan {
                 "a client with copies cannot have labelled steps",
             );
         }
-        let mut labels: BTreeMap<&str, &Step> = BTreeMap::new();
+        let mut labels: BTreeMap<&str, &PlanStep> = BTreeMap::new();
         for (field, step) in self.steps() {
             let Some(label) = &step.when.label else {
                 continue;

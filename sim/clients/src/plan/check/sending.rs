@@ -1,14 +1,14 @@
 //! Validates the fields that say how a step is sent: `in_flight`, `resume` and `json`.
 
 use super::{CheckResult, invalid};
-use crate::plan::{Client, Step};
+use crate::plan::{ClientSpec, PlanStep};
 use gatehouse_judge::record::Op;
 
 /// Maximum number of calls that one step sends at once.
 const IN_FLIGHT_MAX: u64 = 1_000;
 
 /// Validates the step's fields `in_flight`, `resume` and `json`. `client` is `None` for a set-up step.
-pub(super) fn check(field: &str, step: &Step, client: Option<&Client>) -> CheckResult {
+pub(super) fn check(field: &str, step: &PlanStep, client: Option<&ClientSpec>) -> CheckResult {
     let when = &step.when;
     if let Some(count) = when.in_flight {
         let field = format!("{field}, in_flight");

@@ -43,7 +43,7 @@ fn assert_errors(rows: &[(&str, &str, &str)]) {
 }
 
 #[test]
-fn invalid_target_member_is_reported_under_the_field_that_names_it() {
+fn invalid_member_number_error_names_the_step_field_that_holds_it() {
     assert_errors(&[
         (
             "do = \"put\", key = \"k\", value = \"v\"",
@@ -176,7 +176,7 @@ fn invalid_drift_version_snapshot_and_token_settings_are_rejected() {
 }
 
 #[test]
-fn steps_with_invalid_labels_tokens_or_users_are_rejected() {
+fn steps_that_misuse_step_labels_auth_tokens_or_users_are_rejected() {
     assert_errors(&[
         (
             "wait_for = \"in\"",
@@ -388,7 +388,7 @@ fn invalid_disk_faults_are_rejected() {
 }
 
 #[test]
-fn expect_marks_accepts_only_known_windows_and_coverage_points() {
+fn plan_expecting_an_unknown_coverage_point_or_delay_window_is_rejected() {
     let known = format!("{BASE}[expect.marks]\ncommit-to-publish = 1\ntoken-waited = 1\n");
     assert_eq!(toml::from_str::<Plan>(&known).unwrap().check(), Ok(()));
     let message = validation_error(&format!("{BASE}[expect.marks]\ntoken-wait = 1\n"));
@@ -398,7 +398,7 @@ fn expect_marks_accepts_only_known_windows_and_coverage_points() {
 }
 
 #[test]
-fn token_rules_report_the_largest_clock_drift_in_the_plan() {
+fn token_settings_for_the_checker_include_the_largest_clock_drift() {
     let drift = |text: &str| {
         let plan: Plan = toml::from_str(text).unwrap();
         plan.check().unwrap();
@@ -421,7 +421,7 @@ fn parse_error_names_line_column_and_field() {
 }
 
 #[test]
-fn invalid_drifts_token_limits_copies_and_bug_names_are_rejected() {
+fn invalid_clock_drift_token_limit_client_count_or_bug_name_is_rejected() {
     assert_errors(&[
         (
             "members = 3",
@@ -479,7 +479,7 @@ fn invalid_drifts_token_limits_copies_and_bug_names_are_rejected() {
 }
 
 #[test]
-fn client_copies_get_numbered_names() {
+fn copies_of_a_plan_client_get_numbered_names() {
     let text = BASE.replacen(", label = \"in\"", "", 1);
     let text = text.replacen(", wait_for = \"in\"", "", 1);
     let text = text.replacen("name = \"alice\"", "name = \"alice\"\ncopies = 2", 1);

@@ -7,7 +7,7 @@
 //! - watches on empty ranges.
 
 use super::value::{CheckResult, invalid};
-use gatehouse_judge::Span;
+use gatehouse_judge::KeyRange;
 use gatehouse_judge::record::Op;
 
 /// Maximum number of comparisons in a transaction, and of operations in each branch. Equals the server's default.
@@ -94,7 +94,7 @@ fn check_watch(field: &str, op: &Op) -> CheckResult {
     else {
         return Ok(());
     };
-    if key.is_empty() || Span::new(key, range_end).is_empty() {
+    if key.is_empty() || KeyRange::new(key, range_end).is_empty() {
         return invalid(
             format!("{field}, key"),
             "a watch needs a key or a non-empty range",

@@ -1,6 +1,6 @@
 //! Validation of single values, and the error type of plan validation.
 
-use crate::plan::Span;
+use crate::plan::RandomRange;
 
 /// Upper limit for every duration and point in time in a plan, including the length of a run, in milliseconds of
 /// virtual time.
@@ -47,7 +47,7 @@ pub(super) fn time(field: &str, ms: u64) -> CheckResult {
     Ok(())
 }
 
-pub(super) fn span(field: &str, span: Span) -> CheckResult {
+pub(super) fn span(field: &str, span: RandomRange) -> CheckResult {
     if span.low > span.high {
         return invalid(
             field,
@@ -66,7 +66,7 @@ pub(super) fn span(field: &str, span: Span) -> CheckResult {
     Ok(())
 }
 
-pub(super) fn latency(field: &str, ms: Span) -> CheckResult {
+pub(super) fn latency(field: &str, ms: RandomRange) -> CheckResult {
     span(field, ms)?;
     if ms.high == 0 || ms.high > 60_000 {
         return invalid(field, format!("must be 1 to 60000 ms, not {}", ms.high));

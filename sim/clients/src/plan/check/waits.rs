@@ -1,7 +1,7 @@
 //! Rejects plans whose steps deadlock by waiting for each other.
 
 use super::value::{CheckResult, invalid};
-use crate::plan::{Client, Plan, Step};
+use crate::plan::{ClientSpec, Plan, PlanStep};
 use std::collections::BTreeSet;
 
 impl Plan {
@@ -12,7 +12,7 @@ impl Plan {
             .iter()
             .filter_map(|step| step.when.label.as_deref())
             .collect();
-        let mut remaining: Vec<(&Client, &[Step])> = self
+        let mut remaining: Vec<(&ClientSpec, &[PlanStep])> = self
             .clients
             .iter()
             .map(|client| (client, client.steps.as_slice()))
@@ -33,7 +33,7 @@ impl Plan {
 /// the labels of the removed steps. On a deadlock, returns the path of the first blocked step's wait field, and the
 /// label that it waits for.
 fn advance<'p>(
-    clients: &mut Vec<(&'p Client, &'p [Step])>,
+    clients: &mut Vec<(&'p ClientSpec, &'p [PlanStep])>,
     done: &mut BTreeSet<&'p str>,
 ) -> Option<(String, &'p str)> {
     loop {

@@ -2,14 +2,14 @@
 
 use crate::checker::evidence::ClientCall;
 use crate::checker::findings::PropertyViolation;
-use crate::checker::pass::ReplayPass;
+use crate::checker::pass::ReplayState;
 use crate::model::Refusal;
 use crate::record::{Outcome, Reply};
 
 /// Adds a remark to the violation message of a serializable read if the read returned data that was written after its
 /// caller had lost access.
 pub(crate) fn annotate(
-    pass: &ReplayPass<'_>,
+    pass: &ReplayState<'_>,
     call: &ClientCall<'_>,
     violation: PropertyViolation,
 ) -> PropertyViolation {

@@ -12,7 +12,7 @@ pub(crate) mod responses;
 
 use super::evidence::{ClientCall, EventPosition, describe};
 use super::findings::PropertyViolation;
-use super::pass::ReplayPass;
+use super::pass::ReplayState;
 use crate::checker::evidence::describe::ViolationKind;
 use crate::model::Refusal;
 use crate::record::{Op, Outcome};
@@ -32,7 +32,7 @@ pub(crate) struct DecisionComparison {
 /// Builds the violation for a call that was wrongly accepted, wrongly rejected or rejected with the wrong error.
 /// `detected_at` is the history event that reveals the violation.
 pub(crate) fn wrong_decision(
-    pass: &ReplayPass<'_>,
+    pass: &ReplayState<'_>,
     call: &ClientCall<'_>,
     detected_at: EventPosition,
     decision: DecisionComparison,
@@ -93,13 +93,13 @@ pub(crate) fn wrong_decision(
 /// `expected` says whether the model accepts the read at the lowest log index that the read should have seen. It is
 /// `None` if the replay did not reach that index.
 pub(crate) fn outdated_read(
-    pass: &ReplayPass<'_>,
+    pass: &ReplayState<'_>,
     call: &ClientCall<'_>,
     expected: Option<Result<(), Refusal>>,
 ) -> Option<PropertyViolation> {
     let late = pass.evidence.bounds.outdated_reads.get(&call.number)?;
     let (end, outcome) = call.known_outcome()?;
-    let low = pass.evidence.bounds.window(call.number).low;
+    let low = pass.evidence.bounds.of_call(call.number).low;
     let allowed = matches!(outcome, Outcome::Ok(_));
     let denied = matches!(outcome, Outcome::Refused { message, .. }
         if Refusal::from_message(message) == Some(Refusal::PermissionDenied));
@@ -138,14 +138,14 @@ pub(crate) fn outdated_read(
 
 /// Returns the violated property and an explanation for a call that was allowed although the caller lacked permission.
 fn wrongly_allowed(
-    pass: &ReplayPass<'_>,
+    pass: &ReplayState<'_>,
     call: &ClientCall<'_>,
     decision: DecisionComparison,
 ) -> (&'static str, ViolationReason) {
     let DecisionComparison {
         index, from_view, ..
     } = decision;
-    let low = pass.evidence.bounds.window(call.number).low;
+    let low = pass.evidence.bounds.of_call(call.number).low;
     let user = pass.evidence.run.user_of(call);
     let accounts = pass.model.accounts();
     let op = &*pass.model.keys().with_leased_keys(call.op);
@@ -184,12 +184,12 @@ fn wrongly_allowed(
 
 /// Returns the violated property and an explanation for a call that was denied although the caller had permission.
 fn wrongly_refused(
-    pass: &ReplayPass<'_>,
+    pass: &ReplayState<'_>,
     call: &ClientCall<'_>,
     index: u64,
     refusal: Refusal,
 ) -> (&'static str, ViolationReason) {
-    let low = pass.evidence.bounds.window(call.number).low;
+    let low = pass.evidence.bounds.of_call(call.number).low;
     let user = pass.evidence.run.user_of(call);
     let last_grant = pass.last_permission_change(call, index);
     let visible = last_grant.is_some_and(|last_grant| last_grant.index <= low);
@@ -219,7 +219,7 @@ fn wrongly_refused(
 /// Returns the violated property and an explanation for any other wrongly accepted or rejected call, where the mistake
 /// concerns the request itself and not the caller's permissions.
 fn other_wrong_decision(
-    pass: &ReplayPass<'_>,
+    pass: &ReplayState<'_>,
     call: &ClientCall<'_>,
     decision: DecisionComparison,
 ) -> (&'static str, ViolationReason) {
@@ -257,7 +257,7 @@ fn other_wrong_decision(
 }
 
 /// Whether the member that handled `call` had applied log index `index` before the call was sent.
-fn had_applied(pass: &ReplayPass<'_>, call: &ClientCall<'_>, index: u64) -> bool {
+fn had_applied(pass: &ReplayState<'_>, call: &ClientCall<'_>, index: u64) -> bool {
     pass.evidence
         .applied_indices
         .of_member(call.member, call.invoked.event)

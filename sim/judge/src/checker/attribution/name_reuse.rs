@@ -3,31 +3,31 @@
 //! A user or role that is deleted and recreated must not inherit anything from its predecessor. To recognise that bug,
 //! this module computes the permissions that users would have if deletions did not remove role assignments.
 
-use crate::checker::pass::{AuthChange, ReplayPass};
-use crate::model::Accounts;
+use crate::checker::pass::{AuthChange, ReplayState};
+use crate::model::AuthAccounts;
 use crate::record::Op;
 use crate::text::Text;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A role assignment that was removed because its user or its role was deleted.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct LostRole {
+pub(crate) struct LostRoleAssignment {
     pub(crate) deleted: AuthChange,
     /// The auth change that created a new user or role with the deleted name, if any.
     pub(crate) recreated: Option<AuthChange>,
 }
 
 /// Role assignments removed by deletions, by user and role.
-type LostRoles = BTreeMap<(Text, Text), LostRole>;
+type LostRoleAssignments = BTreeMap<(Text, Text), LostRoleAssignment>;
 
 /// Tests whether inherited roles would explain why `user` was allowed `op` at log index `index`. If `op` is allowed
 /// when a recreated user or role keeps the role assignments of its deleted namesake, returns such an assignment.
 pub(crate) fn inherited_role(
-    pass: &ReplayPass<'_>,
+    pass: &ReplayState<'_>,
     user: &str,
     op: &Op,
     index: u64,
-) -> Option<LostRole> {
+) -> Option<LostRoleAssignment> {
     let (accounts, losses) = accounts_with_inheritance(pass, index);
     if losses.is_empty() || !accounts.may(user, op) {
         return None;
@@ -40,20 +40,23 @@ pub(crate) fn inherited_role(
 /// Returns the deletion of the user or of the role through which `user` lost `role`. Returns `None` if there was none
 /// up to log index `index`, or if the role was granted to or revoked from the user afterwards.
 pub(crate) fn lost_role(
-    pass: &ReplayPass<'_>,
+    pass: &ReplayState<'_>,
     user: &str,
     role: &str,
     index: u64,
-) -> Option<LostRole> {
+) -> Option<LostRoleAssignment> {
     let (_, losses) = accounts_with_inheritance(pass, index);
     losses.get(&(user.into(), role.into())).copied()
 }
 
 /// Simulates a bug in which a recreated user or role inherits the role assignments of its deleted namesake. Returns the
 /// resulting users and roles at log index `index`, and the assignments that deletions removed.
-fn accounts_with_inheritance(pass: &ReplayPass<'_>, index: u64) -> (Accounts, LostRoles) {
-    let mut accounts = Accounts::default();
-    let mut losses = LostRoles::new();
+fn accounts_with_inheritance(
+    pass: &ReplayState<'_>,
+    index: u64,
+) -> (AuthAccounts, LostRoleAssignments) {
+    let mut accounts = AuthAccounts::default();
+    let mut losses = LostRoleAssignments::new();
     let until = pass.changes.iter().take_while(|c| c.index <= index);
     for change in until {
         let op = pass.evidence.run.call(change.call).op;
@@ -62,7 +65,7 @@ fn accounts_with_inheritance(pass: &ReplayPass<'_>, index: u64) -> (Accounts, Lo
         for pair in removed {
             let deleted = *change;
             let recreated = None;
-            losses.insert(pair, LostRole { deleted, recreated });
+            losses.insert(pair, LostRoleAssignment { deleted, recreated });
         }
         match op {
             Op::GrantRole { user, role } | Op::RevokeRole { user, role } => {
@@ -78,7 +81,7 @@ fn accounts_with_inheritance(pass: &ReplayPass<'_>, index: u64) -> (Accounts, Lo
 }
 
 /// Returns the `(user, role)` assignments that `op` removes by deleting a user or a role.
-fn removed_assignments(accounts: &Accounts, op: &Op) -> BTreeSet<(Text, Text)> {
+fn removed_assignments(accounts: &AuthAccounts, op: &Op) -> BTreeSet<(Text, Text)> {
     match op {
         Op::UserDelete { user } => {
             let roles = accounts.roles_of(user).into_iter();
@@ -95,8 +98,8 @@ fn removed_assignments(accounts: &Accounts, op: &Op) -> BTreeSet<(Text, Text)> {
 /// Simulates wrong inheritance: if `op` recreates a user or role, restores the role assignments that its deletion
 /// removed. An assignment is restored only if both its user and its role exist.
 fn restore_assignments(
-    accounts: &mut Accounts,
-    losses: &mut LostRoles,
+    accounts: &mut AuthAccounts,
+    losses: &mut LostRoleAssignments,
     creation: AuthChange,
     op: &Op,
 ) {

@@ -2,7 +2,7 @@
 //! granted or revoked it.
 
 use crate::checker::evidence::{ClientCall, describe};
-use crate::checker::pass::{AuthChange, ReplayPass};
+use crate::checker::pass::{AuthChange, ReplayState};
 use crate::model::InvalidationCause;
 use crate::record::Op;
 use crate::words;
@@ -15,7 +15,7 @@ pub(crate) type ViolationReason = (String, Vec<u64>);
 
 /// Explains why the call's token is invalid at `index`.
 pub(crate) fn invalid_token(
-    pass: &ReplayPass<'_>,
+    pass: &ReplayState<'_>,
     call: &ClientCall<'_>,
     index: u64,
 ) -> ViolationReason {
@@ -30,7 +30,7 @@ pub(crate) fn invalid_token(
     else {
         return (format!("login {login} had issued no token"), vec![login]);
     };
-    let since = pass.evidence.bounds.window(login).low;
+    let since = pass.evidence.bounds.of_call(login).low;
     let window = since..=token.index;
     let last = pass.model.passwords().last_with(user, password, window);
     let ended = last.and_then(|last| pass.first_epoch_change(user, last, index));
@@ -54,7 +54,7 @@ pub(crate) fn invalid_token(
 }
 
 /// Explains why a JWT is invalid at `index`.
-fn invalid_jwt(pass: &ReplayPass<'_>, login: u64, index: u64) -> ViolationReason {
+fn invalid_jwt(pass: &ReplayState<'_>, login: u64, index: u64) -> ViolationReason {
     let signed = pass.evidence.run.signed[&login];
     let (user, claim) = (&signed.user, signed.revision);
     if signed.forged {
@@ -86,7 +86,7 @@ fn invalid_jwt(pass: &ReplayPass<'_>, login: u64, index: u64) -> ViolationReason
 
 /// Describes how the token of the login call `login` expired or was evicted. For an eviction, also returns the call
 /// number of the later login that caused it. Returns `None` if neither happened.
-fn expired_or_evicted(pass: &ReplayPass<'_>, login: u64) -> Option<(String, Option<u64>)> {
+fn expired_or_evicted(pass: &ReplayState<'_>, login: u64) -> Option<(String, Option<u64>)> {
     let token = pass.model.token(login)?;
     let end = token.invalidation?;
     match end.cause {
@@ -110,7 +110,7 @@ fn expired_or_evicted(pass: &ReplayPass<'_>, login: u64) -> Option<(String, Opti
 /// Explains that `user` lost a role when the user or the role was deleted, and that creating a new one with the same
 /// name does not restore it.
 pub(crate) fn role_lost_by_deletion(
-    pass: &ReplayPass<'_>,
+    pass: &ReplayState<'_>,
     user: &str,
     deleted: AuthChange,
     recreated: Option<AuthChange>,
@@ -128,7 +128,7 @@ pub(crate) fn role_lost_by_deletion(
 
 /// Explains that `user` has no permission, because it was never granted or because the given change revoked it.
 pub(crate) fn no_permission(
-    pass: &ReplayPass<'_>,
+    pass: &ReplayState<'_>,
     user: &str,
     revocation: Option<AuthChange>,
 ) -> ViolationReason {
@@ -151,7 +151,7 @@ pub(crate) fn no_permission(
 
 /// Explains that `user` has permission, because the given change granted it or because the call needs none.
 pub(crate) fn has_permission(
-    pass: &ReplayPass<'_>,
+    pass: &ReplayState<'_>,
     user: &str,
     grant: Option<AuthChange>,
 ) -> ViolationReason {
@@ -169,7 +169,7 @@ pub(crate) fn has_permission(
 
 /// Explains why the call should not have been rejected with etcd's "revision of auth store is old" error.
 pub(crate) fn revision_not_stale(
-    pass: &ReplayPass<'_>,
+    pass: &ReplayState<'_>,
     call: &ClientCall<'_>,
     index: u64,
 ) -> ViolationReason {
@@ -189,7 +189,7 @@ pub(crate) fn revision_not_stale(
 /// Explains why the "revision of auth store is old" error is wrong for a call that has no JWT. The text names the last
 /// auth change up to log index `index`.
 fn unrelated_auth_change(
-    pass: &ReplayPass<'_>,
+    pass: &ReplayState<'_>,
     call: &ClientCall<'_>,
     index: u64,
 ) -> ViolationReason {
@@ -211,7 +211,7 @@ fn unrelated_auth_change(
 }
 
 /// Formats up to `GRANTS_SHOWN` of the user's permissions for a violation message.
-pub(crate) fn describe_grants(pass: &ReplayPass<'_>, user: &str) -> String {
+pub(crate) fn describe_grants(pass: &ReplayState<'_>, user: &str) -> String {
     let grants = pass.model.accounts().grants_of(user);
     let more = grants.len() > GRANTS_SHOWN;
     let shown = grants.into_iter().take(GRANTS_SHOWN).map(words::grant);

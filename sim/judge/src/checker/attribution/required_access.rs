@@ -2,13 +2,13 @@
 //! its user lacked show whether the call disclosed data, and whether the mistake was at the boundary of a granted range
 //! (P14).
 
-use crate::model::{Accounts, Span};
+use crate::model::{AuthAccounts, KeyRange};
 use crate::record::{GrantKind, Op};
 
 /// Read or write access to one key range that a call requires.
 #[derive(Clone, Debug)]
 pub(crate) struct RequiredAccess {
-    pub(crate) span: Span,
+    pub(crate) key_range: KeyRange,
     pub(crate) to_write: bool,
     /// Whether the access is required by a nested transaction.
     pub(crate) is_nested: bool,
@@ -24,7 +24,7 @@ pub(crate) fn of(op: &Op) -> Vec<RequiredAccess> {
 fn collect(op: &Op, depth: u32, needs: &mut Vec<RequiredAccess>) {
     let mut add = |key: &str, range_end: &str, to_write| {
         needs.push(RequiredAccess {
-            span: Span::new(key, range_end),
+            key_range: KeyRange::new(key, range_end),
             to_write,
             is_nested: depth > 1,
         });
@@ -59,7 +59,7 @@ fn collect(op: &Op, depth: u32, needs: &mut Vec<RequiredAccess>) {
         } => {
             for compare in compare {
                 needs.push(RequiredAccess {
-                    span: Span::new(&compare.key, compare.range_end()),
+                    key_range: KeyRange::new(&compare.key, compare.range_end()),
                     to_write: false,
                     is_nested: depth > 0,
                 });
@@ -73,8 +73,8 @@ fn collect(op: &Op, depth: u32, needs: &mut Vec<RequiredAccess>) {
 }
 
 /// Returns the key ranges that `op` needs to read or write but for which `user` lacks that permission.
-pub(crate) fn lacking(accounts: &Accounts, user: &str, op: &Op) -> Vec<RequiredAccess> {
-    let lacks = |need: &RequiredAccess| !accounts.allows(user, need.to_write, &need.span);
+pub(crate) fn lacking(accounts: &AuthAccounts, user: &str, op: &Op) -> Vec<RequiredAccess> {
+    let lacks = |need: &RequiredAccess| !accounts.allows(user, need.to_write, &need.key_range);
     of(op).into_iter().filter(lacks).collect()
 }
 
@@ -82,11 +82,11 @@ pub(crate) fn lacking(accounts: &Accounts, user: &str, op: &Op) -> Vec<RequiredA
 /// so, a mistake at a range boundary would explain why `op` was wrongly allowed.
 ///
 /// Returns `false` if such a range is in a nested transaction, because that points to a bug in the handling of nesting.
-pub(crate) fn is_missing_at_boundary(accounts: &Accounts, user: &str, op: &Op) -> bool {
+pub(crate) fn is_missing_at_boundary(accounts: &AuthAccounts, user: &str, op: &Op) -> bool {
     let lacking = lacking(accounts, user, op);
     let at_boundary = |need: &RequiredAccess| {
-        let held = granted_spans(accounts, user, need.to_write);
-        !need.is_nested && held.iter().any(|held| held.touches(&need.span))
+        let held = granted_ranges(accounts, user, need.to_write);
+        !need.is_nested && held.iter().any(|held| held.touches(&need.key_range))
     };
     !lacking.is_empty() && lacking.iter().all(at_boundary)
 }
@@ -94,12 +94,12 @@ pub(crate) fn is_missing_at_boundary(accounts: &Accounts, user: &str, op: &Op) -
 /// Whether a mistake at a range boundary could explain why `op` was wrongly denied. This is so if `op` needs a key
 /// range that is permitted only by several grants together, by a grant without an upper bound, or by a grant that the
 /// server may merge with an adjacent one.
-pub(crate) fn is_covered_at_boundary(accounts: &Accounts, user: &str, op: &Op) -> bool {
+pub(crate) fn is_covered_at_boundary(accounts: &AuthAccounts, user: &str, op: &Op) -> bool {
     of(op).iter().any(|need| {
-        let held = granted_spans(accounts, user, need.to_write);
-        let is_plain = |span: &Span| {
+        let held = granted_ranges(accounts, user, need.to_write);
+        let is_plain = |span: &KeyRange| {
             let neighbours = held.iter().filter(|other| other.touches(span)).count();
-            span.covers(&need.span) && !span.is_open() && neighbours == 1 // A span always touches itself.
+            span.covers(&need.key_range) && !span.is_open() && neighbours == 1 // A span always touches itself.
         };
         !held.iter().any(is_plain)
     })
@@ -107,7 +107,7 @@ pub(crate) fn is_covered_at_boundary(accounts: &Accounts, user: &str, op: &Op) -
 
 /// Returns the key ranges that `user` may write (if `to_write` is true) or read (otherwise), one for each granted
 /// permission.
-fn granted_spans(accounts: &Accounts, user: &str, to_write: bool) -> Vec<Span> {
+fn granted_ranges(accounts: &AuthAccounts, user: &str, to_write: bool) -> Vec<KeyRange> {
     let unwanted = if to_write {
         GrantKind::Read
     } else {
@@ -116,6 +116,6 @@ fn granted_spans(accounts: &Accounts, user: &str, to_write: bool) -> Vec<Span> {
     let grants = accounts.grants_of(user).into_iter();
     grants
         .filter(|grant| grant.kind != unwanted)
-        .map(|grant| Span::new(&grant.key, &grant.range_end))
+        .map(|grant| KeyRange::new(&grant.key, &grant.range_end))
         .collect()
 }

@@ -4,7 +4,7 @@ use super::name_reuse;
 use crate::checker::evidence::describe::ViolationKind;
 use crate::checker::evidence::{ClientCall, describe};
 use crate::checker::findings::PropertyViolation;
-use crate::checker::pass::ReplayPass;
+use crate::checker::pass::ReplayState;
 use crate::model::Refusal;
 use crate::record::{Op, Outcome, Reply};
 use crate::reply_comparison::replies_match;
@@ -12,7 +12,7 @@ use crate::words;
 
 /// Returns a violation if the call's response differs from `expected`. An unknown outcome matches anything.
 pub(crate) fn compare(
-    pass: &ReplayPass<'_>,
+    pass: &ReplayState<'_>,
     call: &ClientCall<'_>,
     index: u64,
     expected: &Result<Reply, Refusal>,
@@ -79,7 +79,7 @@ pub(crate) fn compare(
 }
 
 /// Whether a UserGet response lists a role that the user lost when the user or the role was deleted.
-fn shows_lost_role(pass: &ReplayPass<'_>, op: &Op, actual: &Reply, index: u64) -> bool {
+fn shows_lost_role(pass: &ReplayState<'_>, op: &Op, actual: &Reply, index: u64) -> bool {
     let Op::UserGet { user } = op else {
         return false;
     };

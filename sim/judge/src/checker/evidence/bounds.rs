@@ -4,14 +4,14 @@
 use super::describe;
 use super::log::AgreedLog;
 use super::run::{ClientCall, RunCalls};
-use crate::checker::findings::Findings;
+use crate::checker::findings::CheckFindings;
 use crate::dense_map::DenseMap;
 use crate::record::{History, Op, Outcome, What};
 use std::collections::BTreeMap;
 
 /// Bounds on the log indices whose state a call may have seen.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct IndexWindow {
+pub(crate) struct CallIndexBounds {
     /// Lower bound for a linearizable call: the highest log index of any call that returned before this call was sent.
     pub(crate) low: u64,
     /// Lower bound for a read that skips ReadIndex: the minimum of `low` and the member's applied index when the call
@@ -38,7 +38,7 @@ pub(crate) struct OutdatedRead {
 /// were served from an index below their range.
 #[derive(Debug, Default)]
 pub(crate) struct RealTimeBounds {
-    windows: DenseMap<IndexWindow>,
+    windows: DenseMap<CallIndexBounds>,
     /// Linearizable reads that were answered from a stale state, by call number. The log replay later determines which
     /// property each one violates.
     pub(crate) outdated_reads: BTreeMap<u64, OutdatedRead>,
@@ -54,7 +54,7 @@ pub(crate) struct LogPosition {
 
 /// The highest log indices seen so far during the scan of a history that computes the calls' index bounds.
 #[derive(Default)]
-struct SweepState {
+struct BoundsScanState {
     /// Highest log position of any call that has returned, and that call's number.
     answered: Option<(LogPosition, u64)>,
     /// Highest index that any member has applied.
@@ -75,10 +75,10 @@ impl RealTimeBounds {
         history: &History,
         run: &RunCalls<'_>,
         log: &AgreedLog<'_>,
-        findings: &mut Findings,
+        findings: &mut CheckFindings,
     ) -> RealTimeBounds {
         let mut bounds = RealTimeBounds::default();
-        let mut progress = SweepState::default();
+        let mut progress = BoundsScanState::default();
         for event in &history.events {
             match &event.what {
                 What::Invoke { call, .. } => {
@@ -115,7 +115,7 @@ impl RealTimeBounds {
     }
 
     /// Returns the bounds on the log indices whose state the call numbered `call` may have seen.
-    pub(crate) fn window(&self, call: u64) -> IndexWindow {
+    pub(crate) fn of_call(&self, call: u64) -> CallIndexBounds {
         self.windows.get(&call).copied().unwrap_or_default()
     }
 
@@ -123,12 +123,12 @@ impl RealTimeBounds {
         &mut self,
         call: &ClientCall<'_>,
         log: &AgreedLog<'_>,
-        progress: &SweepState,
-        findings: &mut Findings,
+        progress: &BoundsScanState,
+        findings: &mut CheckFindings,
     ) {
         let low = progress.acknowledged();
         let own = progress.applied_by.get(&call.member).copied().unwrap_or(0);
-        let window = IndexWindow {
+        let window = CallIndexBounds {
             low,
             local_low: low.min(own),
             floor: progress.served_by.get(&call.member).copied().unwrap_or(0),
@@ -161,7 +161,7 @@ impl RealTimeBounds {
     }
 }
 
-impl SweepState {
+impl BoundsScanState {
     /// Returns the highest log index of any call that has returned.
     fn acknowledged(&self) -> u64 {
         self.answered.map_or(0, |(position, _)| position.index)

@@ -4,22 +4,22 @@
 use super::describe;
 use super::log::AgreedLog;
 use super::run::{ClientCall, RunCalls};
-use crate::checker::findings::Findings;
+use crate::checker::findings::CheckFindings;
 use crate::record::Op;
 
 /// Maximum number of times that a member may evaluate one call against its current state. Most calls are evaluated
 /// once. A login may be retried, and gives up after this many attempts. A higher count indicates an endless retry loop.
-const DECISIONS_MAX: u64 = 8;
+const EVALUATIONS_MAX: u64 = 8;
 
 /// Checks that each successful call has either a log entry or a record of the state from which it was served, and that
-/// no call was evaluated more than `DECISIONS_MAX` times.
-pub(crate) fn check(run: &RunCalls<'_>, log: &AgreedLog<'_>, findings: &mut Findings) {
+/// no call was evaluated more than `EVALUATIONS_MAX` times.
+pub(crate) fn check(run: &RunCalls<'_>, log: &AgreedLog<'_>, findings: &mut CheckFindings) {
     for call in run.calls.values() {
-        if call.decisions > DECISIONS_MAX {
+        if call.evaluations > EVALUATIONS_MAX {
             let sentence = format!(
                 "{} was evaluated {} times on n{}, which keeps retrying it",
                 describe::call(call),
-                call.decisions,
+                call.evaluations,
                 call.member
             );
             let detected_at = call.returned.map_or(call.invoked, |(end, _)| end);
@@ -30,7 +30,7 @@ pub(crate) fn check(run: &RunCalls<'_>, log: &AgreedLog<'_>, findings: &mut Find
     }
 }
 
-fn check_call(call: &ClientCall<'_>, log: &AgreedLog<'_>, findings: &mut Findings) {
+fn check_call(call: &ClientCall<'_>, log: &AgreedLog<'_>, findings: &mut CheckFindings) {
     let Some((end, _)) = call.returned else {
         return;
     };

@@ -5,7 +5,7 @@
 
 use super::describe;
 use super::run::{EventPosition, RunCalls};
-use crate::checker::findings::Findings;
+use crate::checker::findings::CheckFindings;
 use crate::dense_map::DenseMap;
 use crate::record::{Applied, Event, History, Installed, Op, What};
 use crate::words;
@@ -29,7 +29,7 @@ pub(crate) const INTERNAL_KINDS: [&str; 8] = [
 
 /// One entry of the raft log, as reconstructed from the records of all members.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct AgreedEntry<'h> {
+pub(crate) struct AgreedLogEntry<'h> {
     /// Record of the first member that applied the entry.
     pub(crate) applied: &'h Applied,
     /// Event at which the entry was first applied.
@@ -39,7 +39,7 @@ pub(crate) struct AgreedEntry<'h> {
     pub(crate) call: Option<u64>,
 }
 
-impl AgreedEntry<'_> {
+impl AgreedLogEntry<'_> {
     /// Whether the request in this log entry was accepted when it was applied, and so took effect.
     pub(crate) fn is_ok(&self) -> bool {
         self.applied.decision == "ok"
@@ -49,7 +49,7 @@ impl AgreedEntry<'_> {
 /// The raft log as reconstructed from the records of all members.
 #[derive(Debug, Default)]
 pub(crate) struct AgreedLog<'h> {
-    entries: DenseMap<AgreedEntry<'h>>,
+    entries: DenseMap<AgreedLogEntry<'h>>,
     /// Index of the initial, empty state. The first entry follows it.
     pub(crate) base: u64,
     /// Last index up to which the log has no gaps and all members agree.
@@ -66,7 +66,7 @@ impl<'h> AgreedLog<'h> {
     pub(crate) fn merge(
         history: &'h History,
         run: &RunCalls<'h>,
-        findings: &mut Findings,
+        findings: &mut CheckFindings,
     ) -> AgreedLog<'h> {
         let mut log = AgreedLog {
             end: u64::MAX,
@@ -99,18 +99,18 @@ impl<'h> AgreedLog<'h> {
     }
 
     /// Returns the log entry at `index`, even if it comes after a gap or a disagreement between members.
-    pub(crate) fn entry(&self, index: u64) -> Option<&AgreedEntry<'h>> {
+    pub(crate) fn entry(&self, index: u64) -> Option<&AgreedLogEntry<'h>> {
         self.entries.get(&index)
     }
 
     /// Returns all log entries in index order, including those after a gap or a disagreement between members.
-    pub(crate) fn entries(&self) -> impl Iterator<Item = &AgreedEntry<'h>> {
+    pub(crate) fn entries(&self) -> impl Iterator<Item = &AgreedLogEntry<'h>> {
         self.entries.values()
     }
 
     /// Returns the log entry that determined a call's outcome: the accepted entry, or else the last rejected one. Login
     /// entries that only caused a retry are ignored.
-    pub(crate) fn deciding_entry(&self, call: u64) -> Option<&AgreedEntry<'h>> {
+    pub(crate) fn deciding_entry(&self, call: u64) -> Option<&AgreedLogEntry<'h>> {
         let first = self.by_call.get(&call)?;
         let indices = match self.repeated.get(&call) {
             Some(indices) => indices,
@@ -127,7 +127,7 @@ impl<'h> AgreedLog<'h> {
         position: EventPosition,
         applied: &'h Applied,
         run: &RunCalls<'h>,
-        findings: &mut Findings,
+        findings: &mut CheckFindings,
     ) {
         if let Some(first) = self.entries.get(&applied.index) {
             if let Some(difference) = difference(first.applied, applied) {
@@ -150,7 +150,7 @@ impl<'h> AgreedLog<'h> {
         }
         self.entries.insert(
             applied.index,
-            AgreedEntry {
+            AgreedLogEntry {
                 applied,
                 first_applied: position,
                 call,
@@ -174,7 +174,7 @@ impl<'h> AgreedLog<'h> {
         position: EventPosition,
         applied: &Applied,
         run: &RunCalls<'h>,
-        findings: &mut Findings,
+        findings: &mut CheckFindings,
     ) -> Option<u64> {
         let Applied {
             index,
@@ -208,7 +208,7 @@ impl<'h> AgreedLog<'h> {
 
     /// Determines the part of the log that can be checked. Sets `base` to `first_start`, and lowers `end` to just
     /// before the first missing index or the first entry whose term decreases.
-    fn find_extent(&mut self, first_start: u64, findings: &mut Findings) {
+    fn find_extent(&mut self, first_start: u64, findings: &mut CheckFindings) {
         self.base = first_start;
         let mut contiguous = self.base;
         let mut last_term = 0;
@@ -234,7 +234,7 @@ impl<'h> AgreedLog<'h> {
     }
 
     /// Checks that each call takes effect at most once, even under different request ids.
-    fn check_at_most_once(&self, run: &RunCalls<'_>, findings: &mut Findings) {
+    fn check_at_most_once(&self, run: &RunCalls<'_>, findings: &mut CheckFindings) {
         for (call, indices) in &self.repeated {
             let entries = indices.iter().map(|index| &self.entries[index]);
             let mut effects = entries.filter(|entry| entry.is_ok());
@@ -266,7 +266,7 @@ impl MemberProgress {
         }
     }
 
-    fn apply(&mut self, position: EventPosition, applied: &Applied, findings: &mut Findings) {
+    fn apply(&mut self, position: EventPosition, applied: &Applied, findings: &mut CheckFindings) {
         let Applied { member, index, .. } = applied;
         let Some(last) = self.applied.insert(*member, *index) else {
             return;
@@ -283,7 +283,12 @@ impl MemberProgress {
     }
 
     /// Records an installed snapshot. It may skip entries, but must advance the applied index.
-    fn install(&mut self, position: EventPosition, installed: &Installed, findings: &mut Findings) {
+    fn install(
+        &mut self,
+        position: EventPosition,
+        installed: &Installed,
+        findings: &mut CheckFindings,
+    ) {
         let Installed { member, index, .. } = installed;
         let last = self.applied.insert(*member, *index);
         if let Some(last) = last.filter(|last| last >= index) {
@@ -300,7 +305,7 @@ impl MemberProgress {
         member: u64,
         call: u64,
         index: u64,
-        findings: &mut Findings,
+        findings: &mut CheckFindings,
     ) {
         let applied = self.applied.get(&member).copied().unwrap_or(0);
         if index > applied {

@@ -15,18 +15,18 @@ mod snapshots;
 mod stalls;
 
 pub(crate) use applied_indices::AppliedIndices;
-pub(crate) use bounds::{IndexWindow, RealTimeBounds, log_position};
-pub(crate) use log::{AgreedEntry, AgreedLog, INTERNAL_KINDS};
+pub(crate) use bounds::{CallIndexBounds, RealTimeBounds, log_position};
+pub(crate) use log::{AgreedLog, AgreedLogEntry, INTERNAL_KINDS};
 pub(crate) use run::{ClientCall, EventPosition, RunCalls};
 
-use crate::checker::findings::Findings;
+use crate::checker::findings::CheckFindings;
 use crate::clocks::MemberClocks;
 use crate::record::{History, Op, TokenRules};
 
 /// A history with the lookup structures that all checks share: its calls, the merged raft log, the log indices that
 /// each call may have seen, and the members' clocks. It is read-only.
 #[derive(Debug)]
-pub(crate) struct RunEvidence<'h> {
+pub(crate) struct IndexedHistory<'h> {
     pub(crate) history: &'h History,
     pub(crate) run: &'h RunCalls<'h>,
     pub(crate) log: AgreedLog<'h>,
@@ -35,13 +35,13 @@ pub(crate) struct RunEvidence<'h> {
     pub(crate) clocks: MemberClocks,
 }
 
-impl<'h> RunEvidence<'h> {
+impl<'h> IndexedHistory<'h> {
     /// Indexes the history and reports inconsistencies to `findings`.
     pub(crate) fn gather(
         history: &'h History,
         run: &'h RunCalls<'h>,
-        findings: &mut Findings,
-    ) -> RunEvidence<'h> {
+        findings: &mut CheckFindings,
+    ) -> IndexedHistory<'h> {
         let log = AgreedLog::merge(history, run, findings);
         let bounds = RealTimeBounds::sweep(history, run, &log, findings);
         decision_records::check(run, &log, findings);
@@ -49,7 +49,7 @@ impl<'h> RunEvidence<'h> {
         snapshots::check(history, &log, findings);
         let applied_indices = AppliedIndices::of(history);
         stalls::check(history, run, &log, &applied_indices, findings);
-        RunEvidence {
+        IndexedHistory {
             history,
             run,
             log,

@@ -2,13 +2,13 @@
 //! applied index must have equal hashes (P9).
 
 use super::log::AgreedLog;
-use crate::checker::findings::Findings;
+use crate::checker::findings::CheckFindings;
 use crate::record::{Event, History, What};
 use std::collections::BTreeMap;
 
 /// Hashes of one member's state at one applied index.
 #[derive(Clone, Copy)]
-struct ProbeHashes {
+struct MemberStateHashes {
     member: u64,
     kv_hash: u32,
     auth_hash: u64,
@@ -17,8 +17,8 @@ struct ProbeHashes {
 
 /// Checks that members at the same applied index reported equal state hashes, and that each member's running hash of
 /// applied entries matches the one recorded for that log index.
-pub(crate) fn check(history: &History, log: &AgreedLog<'_>, findings: &mut Findings) {
-    let mut first: BTreeMap<u64, ProbeHashes> = BTreeMap::new();
+pub(crate) fn check(history: &History, log: &AgreedLog<'_>, findings: &mut CheckFindings) {
+    let mut first: BTreeMap<u64, MemberStateHashes> = BTreeMap::new();
     for (event, Event { what, .. }) in history.events.iter().enumerate() {
         let What::Probe {
             member,
@@ -30,7 +30,7 @@ pub(crate) fn check(history: &History, log: &AgreedLog<'_>, findings: &mut Findi
         else {
             continue;
         };
-        let probe = ProbeHashes {
+        let probe = MemberStateHashes {
             member,
             kv_hash,
             auth_hash,

@@ -19,7 +19,7 @@ pub(crate) struct EventPosition {
 
 /// Identifies the snapshot of a member's state (read view) from which the member answered a call.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct ServedView {
+pub(crate) struct ServedReadView {
     pub(crate) member: u64,
     pub(crate) index: u64,
     /// Applied index that the member had on disk when it last started.
@@ -45,9 +45,9 @@ pub(crate) struct ClientCall<'h> {
     /// outcome.
     pub(crate) returned: Option<(EventPosition, &'h Outcome)>,
     /// The member and log index of the state snapshot against which the call was last evaluated, if any.
-    pub(crate) served: Option<ServedView>,
+    pub(crate) served: Option<ServedReadView>,
     /// Number of times that a member evaluated the call against a snapshot of its state.
-    pub(crate) decisions: u64,
+    pub(crate) evaluations: u64,
     /// Whether the call was proposed to raft at least once.
     pub(crate) proposed: bool,
 }
@@ -272,7 +272,7 @@ impl<'h> RunCalls<'h> {
             invoked: position,
             returned: None,
             served: None,
-            decisions: 0,
+            evaluations: 0,
             proposed: false,
         };
         self.calls.insert(*number, call);
@@ -284,19 +284,19 @@ impl<'h> RunCalls<'h> {
         if let Some(call) = self.calls.get_mut(&call)
             && call.returned.is_none()
         {
-            call.decisions += 1;
+            call.evaluations += 1;
             // The twin, a second identical watch on the same stream, has its own view. It does not apply to this watch.
             if let Op::WatchWith { options, .. } = call.op
                 && options.twin_behind
-                && call.decisions > 1 + u64::from(options.twin)
+                && call.evaluations > 1 + u64::from(options.twin)
             {
                 return;
             }
             // An Observe call is admitted by its first read. The watch that follows can only end the stream.
-            if matches!(call.op, Op::Observe { .. }) && call.decisions > 1 {
+            if matches!(call.op, Op::Observe { .. }) && call.evaluations > 1 {
                 return;
             }
-            call.served = Some(ServedView {
+            call.served = Some(ServedReadView {
                 member,
                 index,
                 start_index,

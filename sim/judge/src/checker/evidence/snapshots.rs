@@ -3,12 +3,12 @@
 //! (P10).
 
 use super::log::AgreedLog;
-use crate::checker::findings::Findings;
+use crate::checker::findings::CheckFindings;
 use crate::record::{Applied, Event, History, Installed, What};
 
 /// Checks every installed snapshot against the log. Also reports each case in which a member found that its in-memory
 /// data differed from what a restart would rebuild.
-pub(crate) fn check(history: &History, log: &AgreedLog<'_>, findings: &mut Findings) {
+pub(crate) fn check(history: &History, log: &AgreedLog<'_>, findings: &mut CheckFindings) {
     for (event, Event { what, .. }) in history.events.iter().enumerate() {
         match what {
             What::Installed(installed) => check_installed(event, installed, log, findings),
@@ -31,7 +31,7 @@ fn check_installed(
     event: usize,
     installed: &Installed,
     log: &AgreedLog<'_>,
-    findings: &mut Findings,
+    findings: &mut CheckFindings,
 ) {
     let Installed { member, index, .. } = installed;
     let Some(entry) = log.entry(*index) else {

@@ -5,7 +5,7 @@ use super::applied_indices::AppliedIndices;
 use super::describe;
 use super::log::AgreedLog;
 use super::run::{EventPosition, RunCalls};
-use crate::checker::findings::Findings;
+use crate::checker::findings::CheckFindings;
 use crate::record::{Event, History, Op, What};
 use crate::words::seconds;
 use std::collections::BTreeSet;
@@ -20,7 +20,7 @@ pub(super) fn check(
     run: &RunCalls<'_>,
     log: &AgreedLog<'_>,
     applied_indices: &AppliedIndices,
-    findings: &mut Findings,
+    findings: &mut CheckFindings,
 ) {
     let mut events = history.events.iter();
     let (Some(healed), Some(end)) = (

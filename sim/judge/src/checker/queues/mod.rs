@@ -6,10 +6,10 @@
 //! resigned may proclaim a value. A client that gives up or is rejected must not leave its key behind, because that key
 //! would block all other waiters.
 
-use super::disturbances::{Disturbances, SLACK_US};
-use super::evidence::{ClientCall, RunEvidence, describe};
-use super::findings::Findings;
-use super::pass::ReplayPass;
+use super::disturbances::{SLACK_US, UnstablePeriods};
+use super::evidence::{ClientCall, IndexedHistory, describe};
+use super::findings::CheckFindings;
+use super::pass::ReplayState;
 use crate::checker::evidence::describe::ViolationKind;
 use crate::inconclusive_errors::{NOT_LEADER, SESSION_EXPIRED};
 use crate::model::Keyspace;
@@ -23,13 +23,13 @@ const IN_FLIGHT_US: u64 = 250_000;
 
 /// Checks lock and election calls during the replay.
 #[derive(Default)]
-pub(super) struct QueueChecker {
+pub(super) struct LockQueueChecker {
     /// Lock and election calls whose response must be correct in some state, grouped by the lowest log index that they
     /// may have seen.
-    opening: BTreeMap<u64, Vec<u64>>,
+    by_first_index: BTreeMap<u64, Vec<u64>>,
     /// Lock and election calls whose response must be correct in some state, grouped by the highest log index that they
     /// may have seen.
-    closing: BTreeMap<u64, Vec<u64>>,
+    by_last_index: BTreeMap<u64, Vec<u64>>,
     /// Calls that may have seen the current replay state, and whose response was not correct in any state so far.
     unexplained: Vec<u64>,
     /// Calls that failed with "session is expired", grouped by the highest log index that they may have seen.
@@ -39,28 +39,28 @@ pub(super) struct QueueChecker {
     abandoned: BTreeMap<u64, Vec<u64>>,
 }
 
-impl QueueChecker {
+impl LockQueueChecker {
     /// Collects the lock and election calls.
-    pub(super) fn of(evidence: &RunEvidence<'_>) -> QueueChecker {
-        let mut checker = QueueChecker::default();
+    pub(super) fn of(evidence: &IndexedHistory<'_>) -> LockQueueChecker {
+        let mut checker = LockQueueChecker::default();
         let calls = evidence.run.calls.values();
         let calls: Vec<&ClientCall<'_>> = calls.filter(|call| call.op.place().is_some()).collect();
         if calls.is_empty() {
             return checker;
         }
-        let disturbances = Disturbances::of(evidence.history);
+        let disturbances = UnstablePeriods::of(evidence.history);
         for call in calls {
             let Some((end, outcome)) = call.returned else {
                 continue;
             };
             if matches!(outcome, Outcome::Ok(_)) || is_rejected_proclaim(call.op, outcome) {
-                let window = evidence.bounds.window(call.number);
-                let opening = checker.opening.entry(window.low).or_default();
+                let window = evidence.bounds.of_call(call.number);
+                let opening = checker.by_first_index.entry(window.low).or_default();
                 opening.push(call.number);
-                let closing = checker.closing.entry(window.high).or_default();
+                let closing = checker.by_last_index.entry(window.high).or_default();
                 closing.push(call.number);
             } else if error_text(outcome) == Some(SESSION_EXPIRED) {
-                let last = evidence.bounds.window(call.number).high;
+                let last = evidence.bounds.of_call(call.number).high;
                 checker.expired.entry(last).or_default().push(call.number);
             } else if acquire_target(call.op).is_some() && !is_unknown_to_member(outcome) {
                 // Check only in a stable cluster: a disturbed member may clean up late, and a crashed one never does.
@@ -81,20 +81,20 @@ impl QueueChecker {
     /// hold the state at the last of these indices.
     pub(super) fn visit_state(
         &mut self,
-        pass: &ReplayPass<'_>,
+        pass: &ReplayState<'_>,
         indices: RangeInclusive<u64>,
-        findings: &mut Findings,
+        findings: &mut CheckFindings,
     ) {
         let run = pass.evidence.run;
         let keys = pass.model.keys();
-        let opening = self.opening.range(indices.clone());
+        let opening = self.by_first_index.range(indices.clone());
         self.unexplained
             .extend(opening.flat_map(|(_, calls)| calls));
         self.unexplained.retain(|call| {
             !is_explained(keys, run.call(*call)) || !may_acquire(pass, run.call(*call))
         });
         for number in self
-            .closing
+            .by_last_index
             .range(indices.clone())
             .flat_map(|(_, calls)| calls)
         {
@@ -174,7 +174,7 @@ fn is_unknown_to_member(outcome: &Outcome) -> bool {
 
 /// Whether a call with an unknown outcome may have acquired the lock or won the election: its key was first in the
 /// queue when its client stopped waiting. A success response may have been in flight at that time.
-fn may_be_granted(pass: &ReplayPass<'_>, call: &ClientCall<'_>, name: &str, own: &Pair) -> bool {
+fn may_be_granted(pass: &ReplayState<'_>, call: &ClientCall<'_>, name: &str, own: &Pair) -> bool {
     let Some((end, Outcome::Unknown { .. })) = call.returned else {
         return false;
     };
@@ -200,7 +200,7 @@ fn error_text(outcome: &Outcome) -> Option<&str> {
 
 /// Whether the key that this Lock or Campaign call wrote is still in the queue. Returns `false` if another call with
 /// the same name and lease may have written that key again.
-fn has_own_key(pass: &ReplayPass<'_>, call: &ClientCall<'_>) -> bool {
+fn has_own_key(pass: &ReplayState<'_>, call: &ClientCall<'_>) -> bool {
     let Some(((name, lease), (end, _))) = acquire_target(call.op).zip(call.returned) else {
         return false;
     };
@@ -219,7 +219,7 @@ fn has_own_key(pass: &ReplayPass<'_>, call: &ClientCall<'_>) -> bool {
 
 /// Whether the user of a waiting Lock or Campaign call still has permission to read the queue and to write the call's
 /// key.
-fn may_acquire(pass: &ReplayPass<'_>, call: &ClientCall<'_>) -> bool {
+fn may_acquire(pass: &ReplayState<'_>, call: &ClientCall<'_>) -> bool {
     let (accounts, user) = (pass.model.accounts(), pass.evidence.run.user_of(call));
     let place = acquire_target(call.op).and_then(|_| call.op.place());
     !accounts.is_enabled() || place.is_none_or(|place| accounts.may(user, &place))
@@ -271,7 +271,7 @@ fn is_explained(keys: &Keyspace, call: &ClientCall<'_>) -> bool {
 /// The key may stay if it had just reached the front of the queue, if it existed before the call, if the client has
 /// made another call for the same key, or if the user lacked permission to delete it at some time since the call was
 /// sent.
-fn is_key_leaked(pass: &ReplayPass<'_>, call: &ClientCall<'_>) -> bool {
+fn is_key_leaked(pass: &ReplayState<'_>, call: &ClientCall<'_>) -> bool {
     let Some((name, lease)) = acquire_target(call.op) else {
         return false;
     };
@@ -294,7 +294,7 @@ fn is_key_leaked(pass: &ReplayPass<'_>, call: &ClientCall<'_>) -> bool {
         lease,
     };
     // A member retries the deletion until it is decided. It does not try again when a lost permission is restored.
-    let since = pass.evidence.bounds.window(call.number).low;
+    let since = pass.evidence.bounds.of_call(call.number).low;
     let place = call.op.place();
     let in_queue = ClientCall {
         op: place.as_ref().unwrap_or(call.op),

@@ -2,9 +2,9 @@
 //! lease expiries and automatic compactions.
 
 use super::step::{ModelDivergence, ReplayResult};
-use crate::checker::evidence::{AgreedEntry, INTERNAL_KINDS};
-use crate::checker::findings::Findings;
-use crate::checker::pass::ReplayPass;
+use crate::checker::evidence::{AgreedLogEntry, INTERNAL_KINDS};
+use crate::checker::findings::CheckFindings;
+use crate::checker::pass::ReplayState;
 use crate::checker::token_lifetimes;
 use crate::model::Refusal;
 use crate::record::Op;
@@ -12,9 +12,9 @@ use crate::record::Op;
 /// Applies a log entry that the cluster proposed by itself to the model, and checks the result that the members
 /// recorded for it.
 pub(super) fn apply(
-    pass: &mut ReplayPass<'_>,
-    findings: &mut Findings,
-    entry: &AgreedEntry<'_>,
+    pass: &mut ReplayState<'_>,
+    findings: &mut CheckFindings,
+    entry: &AgreedLogEntry<'_>,
 ) -> ReplayResult {
     let applied = entry.applied;
     let (kind, index) = (applied.kind.as_str(), applied.index);
@@ -59,9 +59,9 @@ pub(super) fn apply(
 /// Applies an automatic compaction to the model, and checks that the result `reported` by the members equals the
 /// model's. The `retention` module checks the compaction's timing later.
 fn compact(
-    pass: &mut ReplayPass<'_>,
-    findings: &mut Findings,
-    entry: &AgreedEntry<'_>,
+    pass: &mut ReplayState<'_>,
+    findings: &mut CheckFindings,
+    entry: &AgreedLogEntry<'_>,
     reported: Result<(), Refusal>,
 ) -> ReplayResult {
     let (index, revision) = (entry.applied.index, i64::from(entry.applied.compacted));

@@ -5,9 +5,9 @@
 
 use super::step::{ModelDivergence, ReplayResult, report_unknown_decision};
 use crate::checker::evidence::describe::ViolationKind;
-use crate::checker::evidence::{AgreedEntry, ClientCall, IndexWindow, describe};
-use crate::checker::findings::Findings;
-use crate::checker::pass::ReplayPass;
+use crate::checker::evidence::{AgreedLogEntry, CallIndexBounds, ClientCall, describe};
+use crate::checker::findings::CheckFindings;
+use crate::checker::pass::ReplayState;
 use crate::model::Refusal;
 use crate::record::Outcome;
 
@@ -16,15 +16,15 @@ type LoginViolation = (&'static str, String);
 
 /// Checks the log entry of a login and applies it to the model.
 pub(super) fn apply_login(
-    pass: &mut ReplayPass<'_>,
-    findings: &mut Findings,
-    entry: &AgreedEntry<'_>,
+    pass: &mut ReplayState<'_>,
+    findings: &mut CheckFindings,
+    entry: &AgreedLogEntry<'_>,
     call: &ClientCall<'_>,
     user: &str,
     password: &str,
 ) -> ReplayResult {
     let index = entry.applied.index;
-    let window = pass.evidence.bounds.window(call.number);
+    let window = pass.evidence.bounds.of_call(call.number);
     let decision = entry.applied.decision.as_str();
     let enabled = pass.model.accounts().is_enabled();
     let violation = match decision {
@@ -95,10 +95,10 @@ fn wrong_password(user: &str, password: &str) -> LoginViolation {
 /// current at the login's log entry (P6). A JWT with an older revision would be rejected at once. One with a newer
 /// revision would survive auth changes that should invalidate it.
 fn check_jwt_login(
-    pass: &mut ReplayPass<'_>,
+    pass: &mut ReplayState<'_>,
     call: &ClientCall<'_>,
     index: u64,
-    window: IndexWindow,
+    window: CallIndexBounds,
     (user, password): (&str, &str),
 ) -> Option<LoginViolation> {
     let model = &mut pass.model;
@@ -120,10 +120,10 @@ fn check_jwt_login(
 /// Checks that a login was retried for a valid reason: during the call, its user was created, deleted or given a new
 /// password, or auth was disabled.
 fn check_retry(
-    pass: &ReplayPass<'_>,
+    pass: &ReplayState<'_>,
     user: &str,
     index: u64,
-    window: IndexWindow,
+    window: CallIndexBounds,
 ) -> Option<LoginViolation> {
     let moved = pass.first_epoch_change(user, window.local_low, index);
     moved.is_none().then(|| {
@@ -134,11 +134,11 @@ fn check_retry(
 
 /// Checks that a rejected password was wrong at some time during the call.
 fn check_rejected_password(
-    pass: &ReplayPass<'_>,
+    pass: &ReplayState<'_>,
     user: &str,
     password: &str,
     index: u64,
-    window: IndexWindow,
+    window: CallIndexBounds,
 ) -> Option<LoginViolation> {
     let was_wrong = !pass.model.accounts().is_password(user, password)
         || pass.first_epoch_change(user, window.low, index).is_some();
@@ -149,7 +149,7 @@ fn check_rejected_password(
     })
 }
 
-fn compare_answer(findings: &mut Findings, entry: &AgreedEntry<'_>, call: &ClientCall<'_>) {
+fn compare_answer(findings: &mut CheckFindings, entry: &AgreedLogEntry<'_>, call: &ClientCall<'_>) {
     let Some((end, Outcome::Refused { message, .. })) = call.known_outcome() else {
         return;
     };

@@ -10,10 +10,10 @@ mod state_after;
 mod step;
 
 use super::attribution::{self, DecisionComparison, responses};
-use super::evidence::{AgreedEntry, ClientCall, RunEvidence, describe};
-use super::findings::Findings;
+use super::evidence::{AgreedLogEntry, ClientCall, IndexedHistory, describe};
+use super::findings::CheckFindings;
 use super::jwt_expiry;
-use super::pass::{AuthChange, ReplayPass, TokenUse};
+use super::pass::{AuthChange, ReplayState, TokenUse};
 use crate::model::{Caller, Refusal};
 use crate::record::{Op, Reply};
 use std::ops::RangeInclusive;
@@ -22,11 +22,11 @@ use step::{ModelDivergence, ReplayResult, report_unknown_decision};
 /// Replays the log through the reference model, as far as all members agree on it. Calls `look` with each resulting
 /// state and the range of log indices that have that state.
 pub(super) fn replay<'e>(
-    evidence: &'e RunEvidence<'e>,
-    findings: &mut Findings,
-    look: impl FnMut(&ReplayPass<'e>, RangeInclusive<u64>, &mut Findings),
-) -> ReplayPass<'e> {
-    let pass = ReplayPass::new(evidence);
+    evidence: &'e IndexedHistory<'e>,
+    findings: &mut CheckFindings,
+    look: impl FnMut(&ReplayState<'e>, RangeInclusive<u64>, &mut CheckFindings),
+) -> ReplayState<'e> {
+    let pass = ReplayState::new(evidence);
     let mut replay = LogReplayer { pass, findings };
     replay.pass.stop_index = replay.walk(look);
     replay.pass
@@ -34,15 +34,15 @@ pub(super) fn replay<'e>(
 
 /// Applies log entries to the reference model one by one, and reports each mismatch to `findings`.
 struct LogReplayer<'f, 'e> {
-    pass: ReplayPass<'e>,
-    findings: &'f mut Findings,
+    pass: ReplayState<'e>,
+    findings: &'f mut CheckFindings,
 }
 
 impl<'e> LogReplayer<'_, 'e> {
     /// Replays the log entries in order, calling `look` after each one. Returns the first index that was not replayed.
     fn walk(
         &mut self,
-        mut look: impl FnMut(&ReplayPass<'e>, RangeInclusive<u64>, &mut Findings),
+        mut look: impl FnMut(&ReplayState<'e>, RangeInclusive<u64>, &mut CheckFindings),
     ) -> u64 {
         let log = &self.pass.evidence.log;
         // Every index before the first entry has the empty state.
@@ -59,7 +59,7 @@ impl<'e> LogReplayer<'_, 'e> {
         log.end.saturating_add(1)
     }
 
-    fn step(&mut self, entry: &AgreedEntry<'_>) -> ReplayResult {
+    fn step(&mut self, entry: &AgreedLogEntry<'_>) -> ReplayResult {
         let index = entry.applied.index;
         let generation = self.pass.model.accounts().generation();
         if entry.call.is_none() {
@@ -98,7 +98,7 @@ impl<'e> LogReplayer<'_, 'e> {
 
     /// Checks that a log entry carries no user name. This must hold for logins and for the cluster's internal entries
     /// (P8).
-    fn check_no_user(&mut self, entry: &AgreedEntry<'_>) -> ReplayResult {
+    fn check_no_user(&mut self, entry: &AgreedLogEntry<'_>) -> ReplayResult {
         let user = &entry.applied.user;
         if user.is_empty() {
             return Ok(());
@@ -114,7 +114,7 @@ impl<'e> LogReplayer<'_, 'e> {
 
     /// Applies the log entry of a call other than a login to the model. Checks that the members accepted or rejected it
     /// as the model does, and that the client received the expected response.
-    fn apply_request(&mut self, entry: &AgreedEntry<'_>, call: &ClientCall<'_>) -> ReplayResult {
+    fn apply_request(&mut self, entry: &AgreedLogEntry<'_>, call: &ClientCall<'_>) -> ReplayResult {
         let index = entry.applied.index;
         let caller = self.identify(entry, call)?;
         let (stamped, now) = (
@@ -192,7 +192,7 @@ impl<'e> LogReplayer<'_, 'e> {
     /// Checks that an administrator exists while auth is enabled (P16). The model's rules should guarantee this.
     fn check_administrable(
         &mut self,
-        entry: &AgreedEntry<'_>,
+        entry: &AgreedLogEntry<'_>,
         call: &ClientCall<'_>,
     ) -> ReplayResult {
         if self.pass.model.accounts().is_administrable() {
@@ -216,7 +216,7 @@ impl<'e> LogReplayer<'_, 'e> {
     /// credential which the client presented (P8).
     fn identify(
         &mut self,
-        entry: &AgreedEntry<'_>,
+        entry: &AgreedLogEntry<'_>,
         call: &ClientCall<'_>,
     ) -> Result<Caller, ModelDivergence> {
         let named = entry.applied.user.as_str();
@@ -272,7 +272,7 @@ impl LogReplayer<'_, '_> {
         let Some(signed) = evidence.run.signed.get(&login) else {
             return self.pass.last_auth_disabled >= issued;
         };
-        let seen = evidence.bounds.window(call.number).local_low;
+        let seen = evidence.bounds.of_call(call.number).local_low;
         let then = evidence.log.entry(seen);
         let revision = then.map_or(0, |entry| entry.applied.auth_revision);
         signed.forged || signed.revision > revision || jwt_expiry::may_be_expired(evidence, call)

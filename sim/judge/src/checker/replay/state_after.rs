@@ -2,17 +2,17 @@
 
 use super::step::{ModelDivergence, ReplayResult};
 use crate::checker::attribution::name_reuse;
-use crate::checker::evidence::{AgreedEntry, describe};
-use crate::checker::findings::Findings;
-use crate::checker::pass::ReplayPass;
+use crate::checker::evidence::{AgreedLogEntry, describe};
+use crate::checker::findings::CheckFindings;
+use crate::checker::pass::ReplayState;
 use crate::record::Op;
 
 /// Checks that the members agree with the model after `entry` on the auth revision, the key-value revision and whether
 /// auth is enabled.
 pub(super) fn compare(
-    pass: &ReplayPass<'_>,
-    findings: &mut Findings,
-    entry: &AgreedEntry<'_>,
+    pass: &ReplayState<'_>,
+    findings: &mut CheckFindings,
+    entry: &AgreedLogEntry<'_>,
 ) -> ReplayResult {
     let applied = entry.applied;
     let accounts = pass.model.accounts();

@@ -1,7 +1,7 @@
 //! Result of replaying one log entry.
 
-use crate::checker::evidence::{AgreedEntry, ClientCall, describe};
-use crate::checker::findings::Findings;
+use crate::checker::evidence::{AgreedLogEntry, ClientCall, describe};
+use crate::checker::findings::CheckFindings;
 
 /// Result of replaying one log entry. An error stops the replay.
 pub(super) type ReplayResult = Result<(), ModelDivergence>;
@@ -13,8 +13,8 @@ pub(super) struct ModelDivergence;
 /// Records an `Undecided` finding because the members reported a result for `entry` that the model does not know, or
 /// that this kind of log entry cannot have.
 pub(super) fn report_unknown_decision(
-    findings: &mut Findings,
-    entry: &AgreedEntry<'_>,
+    findings: &mut CheckFindings,
+    entry: &AgreedLogEntry<'_>,
     call: &ClientCall<'_>,
 ) -> ModelDivergence {
     let decision = entry.applied.decision.escape_debug();

@@ -3,10 +3,10 @@
 //! The cluster must not compact revisions that it has to retain. While it is stable, it must compact older revisions in
 //! time. The limits allow for clock drift, so they hold on any member's clock.
 
-use super::disturbances::{Disturbances, SLACK_US};
-use super::evidence::{AgreedEntry, EventPosition, describe};
-use super::findings::{Findings, PropertyViolation};
-use super::pass::ReplayPass;
+use super::disturbances::{SLACK_US, UnstablePeriods};
+use super::evidence::{AgreedLogEntry, EventPosition, describe};
+use super::findings::{CheckFindings, PropertyViolation};
+use super::pass::ReplayState;
 use super::token_lifetimes::{ROUNDING_US, drift_bounds};
 use crate::record::{Op, Retention, TokenRules};
 
@@ -20,7 +20,7 @@ const SAMPLES_PER_INTERVAL: u64 = 10;
 const REVISION_MODE_INTERVAL_US: u64 = 300_000_000;
 
 /// Checks the automatic compactions in the replayed part of the log against the configured retention.
-pub(super) fn check(pass: &ReplayPass<'_>, findings: &mut Findings) {
+pub(super) fn check(pass: &ReplayState<'_>, findings: &mut CheckFindings) {
     let Some(retention) = pass.evidence.history.header.retention else {
         let mut known = accepted_entries(pass);
         if let Some(entry) = known.find(|entry| is_auto_compaction(entry)) {
@@ -37,18 +37,20 @@ pub(super) fn check(pass: &ReplayPass<'_>, findings: &mut Findings) {
 }
 
 /// Returns the replayed log entries that were accepted and took effect.
-fn accepted_entries<'p, 'e>(pass: &'p ReplayPass<'e>) -> impl Iterator<Item = &'p AgreedEntry<'e>> {
+fn accepted_entries<'p, 'e>(
+    pass: &'p ReplayState<'e>,
+) -> impl Iterator<Item = &'p AgreedLogEntry<'e>> {
     let entries = pass.evidence.log.entries();
     let known = entries.take_while(|entry| entry.applied.index < pass.stop_index);
     known.filter(|entry| entry.is_ok())
 }
 
 /// Whether the entry is an automatic compaction.
-fn is_auto_compaction(entry: &AgreedEntry<'_>) -> bool {
+fn is_auto_compaction(entry: &AgreedLogEntry<'_>) -> bool {
     entry.applied.kind == "auto-compact"
 }
 
-fn too_early(entry: &AgreedEntry<'_>, why: &str) -> PropertyViolation {
+fn too_early(entry: &AgreedLogEntry<'_>, why: &str) -> PropertyViolation {
     PropertyViolation {
         event: entry.first_applied.event,
         property: "P17",
@@ -62,20 +64,20 @@ fn too_early(entry: &AgreedEntry<'_>, why: &str) -> PropertyViolation {
 
 /// The times at which the revisions of a run were written and compacted.
 struct RevisionTimeline<'p, 'e> {
-    pass: &'p ReplayPass<'e>,
+    pass: &'p ReplayState<'e>,
     /// Each key-value revision and the log entry that created it.
-    written: Vec<(i64, &'p AgreedEntry<'e>)>,
+    written: Vec<(i64, &'p AgreedLogEntry<'e>)>,
     /// For each compaction, the event in which it was first applied and the oldest revision that it kept.
     compacted: Vec<(EventPosition, i64)>,
     /// For each automatic compaction, its log entry and the oldest revision that it kept.
-    auto_compactions: Vec<(&'p AgreedEntry<'e>, i64)>,
+    auto_compactions: Vec<(&'p AgreedLogEntry<'e>, i64)>,
     /// Time at which the first log entry that was not replayed was applied, in microseconds. `u64::MAX` if the whole
     /// log was replayed.
     replayed_until_us: u64,
 }
 
 impl<'p, 'e> RevisionTimeline<'p, 'e> {
-    fn of(pass: &'p ReplayPass<'e>) -> RevisionTimeline<'p, 'e> {
+    fn of(pass: &'p ReplayState<'e>) -> RevisionTimeline<'p, 'e> {
         let log = &pass.evidence.log;
         let unknown = log
             .entries()
@@ -164,7 +166,7 @@ impl<'p, 'e> RevisionTimeline<'p, 'e> {
         // Allow slack twice: once to notice the revision and once to commit the compaction.
         let length_us = most_us.saturating_add(2 * SLACK_US);
         let history = self.pass.evidence.history;
-        let disturbances = Disturbances::of(history);
+        let disturbances = UnstablePeriods::of(history);
         self.written.iter().find_map(|(revision, entry)| {
             let due = revision.checked_sub(count).filter(|due| *due > 0)?;
             let due_us = disturbances.first_stable_for(entry.first_applied.at_us, length_us)?;

@@ -102,7 +102,7 @@ fn write_denied_despite_a_permission_violates_p3() {
 }
 
 #[test]
-fn valid_token_rejected_as_invalid_violates_p7() {
+fn rejecting_a_valid_token_violates_p7() {
     let (mut script, _) = HistoryScript::with_auth();
     let alice = script.log_in("alice", 2, "alice", "old");
     script.force_deny(
@@ -210,7 +210,7 @@ fn write_with_unknown_outcome_may_or_may_not_take_effect() {
 /// The state shown in a violation's explanation reflects all calls of the history, not only the calls of the minimised
 /// counterexample.
 #[test]
-fn explanation_shows_the_state_of_the_full_history() {
+fn violation_explanation_shows_state_from_calls_outside_the_counterexample() {
     let (mut script, _) = HistoryScript::with_auth();
     let login = script.log_in("b", 1, "alice", "old");
     script.execute("b", 1, Some(login), put("/app/x", "1"));
@@ -231,7 +231,7 @@ fn explanation_shows_the_state_of_the_full_history() {
 }
 
 #[test]
-fn serializable_read_may_be_stale_but_an_impossible_one_is_undecided() {
+fn serializable_read_may_be_stale_but_is_undecided_if_no_state_matches() {
     let mut script = HistoryScript::new();
     script.execute("a", 1, None, put("x", "1"));
     let before = script.index();
@@ -308,7 +308,7 @@ fn serializable_read_may_reveal_an_unacknowledged_write() {
 }
 
 #[test]
-fn unrecognised_error_is_undecided() {
+fn unrecognised_error_message_gives_an_undecided_verdict() {
     let mut script = HistoryScript::new();
     let call = script.invoke("a", 1, None, put("x", "1"));
     script.push(What::Return {
@@ -322,7 +322,7 @@ fn unrecognised_error_is_undecided() {
 }
 
 #[test]
-fn violation_states_whether_it_is_visible_to_clients() {
+fn verdict_says_whether_clients_could_observe_the_violation() {
     let (mut script, root) = HistoryScript::with_auth();
     let alice = script.log_in("alice", 2, "alice", "old");
     script.execute("root", 1, Some(root), revoke_role("alice", "app"));

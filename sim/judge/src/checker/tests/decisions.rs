@@ -65,7 +65,7 @@ fn history_with_every_kind_of_call_passes() {
 }
 
 #[test]
-fn comparison_in_a_nested_transaction_needs_read_permission() {
+fn compare_in_a_nested_txn_needs_read_permission() {
     let (mut script, root) = HistoryScript::with_auth();
     script.execute("root", 1, Some(root), put("/secret", "42"));
     let alice = script.log_in("alice", 2, "alice", "old");
@@ -103,7 +103,7 @@ fn write_sent_after_an_acknowledged_revocation_must_be_denied() {
 }
 
 #[test]
-fn in_flight_write_is_authorised_at_its_log_position() {
+fn in_flight_write_is_authorised_by_the_state_at_its_log_index() {
     let (mut script, root) = HistoryScript::with_auth();
     let alice = script.log_in("alice", 2, "alice", "old");
     let call = script.invoke("alice", 2, Some(alice), put("/app/x", "1"));
@@ -160,7 +160,7 @@ fn write_sent_after_an_acknowledged_grant_must_be_allowed() {
 }
 
 #[test]
-fn stale_revision_error_for_another_users_change_violates_p18() {
+fn old_auth_revision_error_after_another_user_changes_violates_p18() {
     // The log entry is rejected, once for a permitted key and once for a forbidden one.
     for key in ["/app/x", "/elsewhere"] {
         let (mut script, root) = HistoryScript::with_auth();
@@ -188,7 +188,7 @@ fn invalid_token_error_for_an_anonymous_caller_violates_p7() {
 }
 
 #[test]
-fn write_stamped_with_an_older_auth_revision_is_allowed() {
+fn write_proposed_with_an_older_auth_revision_is_allowed() {
     let (mut script, root) = HistoryScript::with_auth();
     let alice = script.log_in("alice", 2, "alice", "old");
     let call = script.invoke("alice", 2, Some(alice), put("/app/x", "1"));
@@ -234,7 +234,7 @@ fn rejected_write_must_not_return_success() {
 }
 
 #[test]
-fn log_resolves_a_write_with_unknown_outcome() {
+fn write_with_unknown_outcome_passes_whether_or_not_it_commits() {
     for commits in [false, true] {
         let (mut script, _) = HistoryScript::with_auth();
         let alice = script.log_in("alice", 2, "alice", "old");

@@ -28,7 +28,7 @@ fn on_member_3(history: &mut History, change: fn(&mut What)) {
 }
 
 #[test]
-fn members_must_agree_on_every_entry() {
+fn members_must_agree_on_every_log_entry() {
     let changes: [FieldCorruption; 4] = [
         ("decision", |what| {
             if let What::Applied(applied) = what {
@@ -64,7 +64,7 @@ fn members_must_agree_on_every_entry() {
 }
 
 #[test]
-fn token_disagreement_is_described_in_the_message() {
+fn verdict_shows_the_tokens_on_which_members_disagree() {
     let (mut script, root) = HistoryScript::with_auth();
     let login = script.model().token(root).unwrap().index;
     let refresh = script.refresh(&[root]);
@@ -91,7 +91,7 @@ fn token_disagreement_is_described_in_the_message() {
 }
 
 #[test]
-fn members_must_have_equal_hashes_at_the_end() {
+fn members_must_have_equal_state_hashes_at_the_end_of_a_run() {
     let changes: [FieldCorruption; 3] = [
         ("keys and values", |what| {
             if let What::Probe { kv_hash, .. } = what {
@@ -122,7 +122,7 @@ fn members_must_have_equal_hashes_at_the_end() {
 }
 
 #[test]
-fn wrong_state_reported_by_all_members_violates_p1() {
+fn wrong_auth_revision_reported_by_all_members_violates_p1() {
     let (mut history, call) = history_with_one_write();
     for event in &mut history.events {
         if let What::Applied(applied) = &mut event.what
@@ -164,7 +164,7 @@ fn request_must_take_effect_at_most_once() {
 }
 
 #[test]
-fn member_must_not_skip_or_repeat_an_index_without_a_restart() {
+fn member_must_not_skip_or_repeat_a_log_index_without_a_restart() {
     let (mut history, _) = history_with_one_write();
     history.events.retain(|event| {
         !matches!(&event.what, What::Applied(applied) if applied.member == 2 && applied.index == 1)
@@ -211,7 +211,7 @@ fn entry_reapplied_after_a_restart_must_have_the_same_result() {
 }
 
 #[test]
-fn gap_in_the_log_does_not_pass() {
+fn history_with_a_gap_in_the_log_is_not_accepted() {
     let mut script = HistoryScript::new();
     for value in ["1", "2", "3"] {
         script.execute("a", 1, None, put("x", value));
@@ -227,7 +227,7 @@ fn gap_in_the_log_does_not_pass() {
 }
 
 #[test]
-fn entry_without_a_proposal_is_undecided() {
+fn log_entry_that_no_call_proposed_gives_an_undecided_verdict() {
     let (mut history, _) = history_with_one_write();
     history
         .events
@@ -236,7 +236,7 @@ fn entry_without_a_proposal_is_undecided() {
 }
 
 #[test]
-fn inconsistent_event_sequence_is_undecided() {
+fn inconsistent_event_sequence_gives_an_undecided_verdict() {
     let at = |what| Event { at_us: 0, what };
     let invoke = |call: u64| What::Invoke {
         call,

@@ -80,7 +80,7 @@ fn reading_keys_of_an_expired_lease_violates_linearizability() {
 }
 
 #[test]
-fn listing_a_leases_keys_needs_read_permission() {
+fn listing_the_keys_of_a_lease_needs_read_permission() {
     let (mut script, _, alice, _) = script_with_due_lease();
     let index = script.index();
     let read = script.invoke("alice", 2, Some(alice), list_lease_keys());
@@ -102,7 +102,7 @@ fn listing_a_leases_keys_needs_read_permission() {
 }
 
 #[test]
-fn attaching_a_key_needs_write_permission_on_the_leases_other_keys() {
+fn attaching_a_key_to_a_lease_needs_write_permission_on_its_other_keys() {
     let (mut correct, _, alice, _) = script_with_due_lease();
     correct.execute("alice", 1, Some(alice), put_with_lease("/app/x"));
     assert_passes(&correct.history());
@@ -141,7 +141,7 @@ fn history_after_renewal(ms: u64, ends: bool, disturbed: bool) -> (History, u64)
 }
 
 #[test]
-fn lease_must_expire_neither_before_its_ttl_nor_long_after() {
+fn lease_must_not_expire_before_its_ttl_or_long_after_it() {
     for ms in [TTL_MS, TTL_MS + 1500] {
         assert_passes(&history_after_renewal(ms, true, false).0);
     }
@@ -157,7 +157,7 @@ fn lease_must_expire_neither_before_its_ttl_nor_long_after() {
 }
 
 #[test]
-fn lease_expiry_that_members_decide_differently_violates_p9() {
+fn members_that_disagree_on_a_lease_expiry_violate_p9() {
     let (mut script, _, _, granted) = script_with_due_lease();
     let index = script.expire_lease(LEASE, granted);
     let mut history = script.history();
@@ -188,7 +188,7 @@ fn lease_expiry_without_a_lease_id_is_undecided() {
 
 /// The clients' calls do not reveal when a lease expired, so leases cannot be checked without the members' records.
 #[test]
-fn leases_are_undecided_without_member_records() {
+fn history_with_leases_but_no_member_records_is_undecided() {
     let (script, ..) = script_with_due_lease();
     let mut history = script.history();
     let is_seen = |what: &What| matches!(what, What::Invoke { .. } | What::Return { .. });

@@ -26,7 +26,7 @@ fn login_concurrent_with_a_password_change_may_succeed() {
 }
 
 #[test]
-fn write_with_a_token_for_the_old_password_violates_p6() {
+fn write_with_a_token_issued_for_the_old_password_violates_p6() {
     let (mut script, login, change) = login_overlapping_password_change();
     let put = script.force_allow("mallory", 2, Some(login), put("/app/x", "1"));
     let words = [
@@ -41,7 +41,7 @@ fn write_with_a_token_for_the_old_password_violates_p6() {
 }
 
 #[test]
-fn read_with_a_token_for_the_old_password_violates_p6() {
+fn read_with_a_token_issued_for_the_old_password_violates_p6() {
     let (mut script, login, change) = login_overlapping_password_change();
     let read = script.invoke("mallory", 2, Some(login), get("/app/x"));
     let index = script.index();
@@ -74,7 +74,7 @@ fn login_may_be_retried_and_then_rejected_after_a_password_change() {
 }
 
 #[test]
-fn login_retried_for_another_users_change_violates_p17() {
+fn login_retried_because_another_user_changed_violates_p17() {
     let (mut script, root) = HistoryScript::with_auth();
     let login = script.invoke("alice", 2, None, login("alice", "old"));
     let request = script.propose(login);
@@ -87,7 +87,7 @@ fn login_retried_for_another_users_change_violates_p17() {
 }
 
 #[test]
-fn login_with_the_old_password_after_the_change_violates_p5() {
+fn login_with_the_old_password_after_a_password_change_violates_p5() {
     let (mut script, root) = HistoryScript::with_auth();
     script.execute("root", 1, Some(root), change_password("alice", "new"));
     let login = script.log_in("mallory", 2, "alice", "old");
@@ -117,7 +117,7 @@ fn lagging_member_must_not_reject_the_new_password() {
 }
 
 #[test]
-fn either_password_may_be_rejected_during_a_password_change() {
+fn old_or_new_password_may_be_rejected_during_a_password_change() {
     for password in ["old", "new"] {
         let (mut script, root) = HistoryScript::with_auth();
         let login = script.invoke("alice", 3, None, login("alice", password));
@@ -128,7 +128,7 @@ fn either_password_may_be_rejected_during_a_password_change() {
 }
 
 #[test]
-fn not_enabled_error_is_allowed_only_while_auth_is_disabled() {
+fn auth_not_enabled_error_is_allowed_only_while_auth_is_disabled() {
     let mut script = HistoryScript::new();
     let early = script.invoke("alice", 1, None, login("alice", "old"));
     script.respond(early, Err(Refusal::NotEnabled));
@@ -177,7 +177,7 @@ fn disabling_auth_invalidates_tokens() {
 }
 
 #[test]
-fn valid_token_rejected_as_invalid_violates_p7() {
+fn rejecting_a_valid_token_violates_p7() {
     // The token is rejected at a log entry.
     let (mut script, _) = HistoryScript::with_auth();
     let login = script.log_in("alice", 1, "alice", "old");
@@ -207,7 +207,7 @@ fn valid_token_rejected_as_invalid_violates_p7() {
 }
 
 #[test]
-fn invalid_token_error_is_justified_only_by_an_invalidating_change() {
+fn invalid_token_error_is_allowed_only_if_the_token_was_invalidated() {
     let changes = [
         change_password("alice", "new"),
         user_delete("alice"),
@@ -232,7 +232,7 @@ fn invalid_token_error_is_justified_only_by_an_invalidating_change() {
 }
 
 #[test]
-fn entry_must_name_the_user_of_the_presented_token() {
+fn log_entry_must_carry_the_user_of_the_presented_token() {
     let (mut script, _) = HistoryScript::with_auth();
     let login = script.log_in("alice", 1, "alice", "old");
     let call = script.execute("alice", 2, Some(login), put("/app/x", "1"));

@@ -15,9 +15,9 @@ const RUNS: u64 = 40;
 const CALLS_MAX: u64 = 2000;
 
 /// Function that applies one mutation to a history. It returns `false` if the history has nothing to mutate.
-type Mutation = fn(&mut Rng, &mut History) -> bool;
+type HistoryMutation = fn(&mut Rng, &mut History) -> bool;
 
-const MUTATIONS: [(&str, Mutation); 8] = [
+const MUTATIONS: [(&str, HistoryMutation); 8] = [
     ("changed value", change_value),
     ("changed revision", change_revision),
     ("dropped expiry", drop_expiry),
@@ -169,7 +169,7 @@ fn drop_expiry(random: &mut Rng, history: &mut History) -> bool {
         let mut changed = entries.clone();
         changed[at].0.tokens = Box::default();
         let without = replay(&changed, &calls);
-        if is_refused_while_alive(history, &calls, &without, login, expiry.index) {
+        if is_refused_while_valid(history, &calls, &without, login, expiry.index) {
             visible.push(expiry.index);
         }
     }
@@ -221,7 +221,7 @@ fn expired_by(states: &BTreeMap<u64, ReferenceModel>, entry: &Applied) -> Option
 
 /// Whether some call gets an invalid-token error for the token of the login call `login`, at or after log index `from`,
 /// although that token is valid in the model states `states`.
-fn is_refused_while_alive(
+fn is_refused_while_valid(
     history: &History,
     calls: &BTreeMap<u64, (Option<u64>, Op)>,
     states: &BTreeMap<u64, ReferenceModel>,

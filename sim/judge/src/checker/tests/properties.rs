@@ -44,7 +44,7 @@ fn script_with_grants(grants: &[(&str, &str)]) -> (HistoryScript, u64, Vec<u64>)
 const AUTH_ENABLE_CALL: u64 = 7;
 
 #[test]
-fn call_wrongly_allowed_at_a_range_boundary_violates_p14() {
+fn call_wrongly_allowed_at_a_key_range_boundary_violates_p14() {
     let edges: [(&[(&str, &str)], Op); 4] = [
         (&[], write("/app0")),
         (&[("a", "c"), ("d", "f")], range("b", "e")),
@@ -87,7 +87,7 @@ fn call_wrongly_allowed_at_a_range_boundary_violates_p14() {
 }
 
 #[test]
-fn call_wrongly_denied_at_a_range_boundary_violates_p14() {
+fn call_wrongly_denied_at_a_key_range_boundary_violates_p14() {
     let edges: [(&[(&str, &str)], Op); 3] = [
         // The cases: two adjoining grants, an unbounded grant, and a single key that adjoins a range.
         (&[("a", "c"), ("c", "e")], range("b", "d")),
@@ -121,7 +121,7 @@ fn call_wrongly_denied_at_a_range_boundary_violates_p14() {
 }
 
 #[test]
-fn recreated_role_is_not_inherited_by_its_former_holders() {
+fn former_holders_of_a_deleted_role_do_not_get_the_recreated_role() {
     let (mut script, root) = HistoryScript::with_auth();
     let alice = script.log_in("alice", 2, "alice", "old");
     let role = || crate::text::Text::from("app");
@@ -274,7 +274,7 @@ fn history_with_response(
 const MOVE_LEADER: Op = Op::MoveLeader { to: 2 };
 
 #[test]
-fn cluster_queries_need_a_user_and_maintenance_needs_an_admin() {
+fn cluster_queries_need_authentication_and_maintenance_needs_an_admin() {
     let done = Ok(Reply::default());
     let rows = [
         ("root", MOVE_LEADER, done.clone()),
@@ -351,7 +351,7 @@ fn wrong_access_decision_for_a_maintenance_call_is_a_violation() {
 }
 
 #[test]
-fn property_of_a_wrong_transaction_depends_on_the_missing_permission() {
+fn wrongly_allowed_txn_is_classified_by_the_permission_it_lacked() {
     let nested = |op: Op| Op::Txn {
         compare: vec![],
         success: vec![Op::Txn {

@@ -48,7 +48,7 @@ fn linearizable_reads_must_be_monotonic() {
 }
 
 #[test]
-fn stale_view_must_not_hide_a_revocation() {
+fn read_allowed_by_stale_state_after_a_revocation_is_a_violation() {
     let (mut script, root) = HistoryScript::with_auth();
     let alice = script.log_in("alice", 2, "alice", "old");
     let old = script.index();
@@ -59,7 +59,7 @@ fn stale_view_must_not_hide_a_revocation() {
 }
 
 #[test]
-fn stale_view_must_not_hide_a_grant() {
+fn read_denied_by_stale_state_after_a_grant_is_a_violation() {
     let (mut script, root) = HistoryScript::with_auth();
     script.execute("root", 1, Some(root), user_add("bob", "b"));
     let bob = script.log_in("bob", 2, "bob", "b");
@@ -75,7 +75,7 @@ fn stale_view_must_not_hide_a_grant() {
 }
 
 #[test]
-fn stale_view_must_not_hide_a_password_change() {
+fn read_allowed_by_stale_state_after_a_password_change_is_a_violation() {
     let (mut script, root) = HistoryScript::with_auth();
     let alice = script.log_in("alice", 2, "alice", "old");
     let old = script.index();
@@ -90,7 +90,7 @@ fn stale_view_must_not_hide_a_password_change() {
 }
 
 #[test]
-fn serializable_read_may_be_stale_if_it_matches_one_index() {
+fn serializable_read_may_be_stale_if_it_matches_a_single_past_state() {
     let (mut script, root) = HistoryScript::with_auth();
     let alice = script.log_in("alice", 2, "alice", "old");
     script.execute("alice", 2, Some(alice), put("/app/x", "1"));
@@ -240,7 +240,7 @@ fn read_without_permission_violates_p12() {
 }
 
 #[test]
-fn rejection_without_a_view_must_be_justified_during_the_call() {
+fn rejection_with_no_recorded_index_must_fit_some_state_during_the_call() {
     let check = |refusal, revokes: bool| {
         let (mut script, root) = HistoryScript::with_auth();
         let alice = script.log_in("alice", 2, "alice", "old");
@@ -275,7 +275,7 @@ fn user_list_with_an_extra_name_violates_linearizability() {
 }
 
 #[test]
-fn response_without_an_entry_or_a_view_is_undecided() {
+fn response_with_no_recorded_log_index_gives_an_undecided_verdict() {
     let mut script = HistoryScript::new();
     let call = script.invoke("b", 2, None, get("x"));
     let reply = Reply {
@@ -287,7 +287,7 @@ fn response_without_an_entry_or_a_view_is_undecided() {
 }
 
 #[test]
-fn read_decided_more_than_eight_times_violates_p17() {
+fn read_retried_more_than_eight_times_violates_p17() {
     for decisions in [8, 9] {
         let (mut script, _) = HistoryScript::with_auth();
         let call = script.invoke("nobody", 2, None, get("/app/x"));

@@ -8,7 +8,7 @@ use crate::judgement::assess;
 use crate::record::What;
 
 #[test]
-fn wrong_reported_index_is_undecided_if_another_index_matches() {
+fn read_matching_another_index_than_the_reported_one_is_undecided() {
     let (mut script, _) = HistoryScript::with_auth();
     let alice = script.log_in("alice", 2, "alice", "old");
     let old = script.index();
@@ -23,7 +23,7 @@ fn wrong_reported_index_is_undecided_if_another_index_matches() {
 }
 
 #[test]
-fn read_below_an_already_served_index_violates_p4() {
+fn read_from_an_older_index_than_the_member_already_served_violates_p4() {
     let (mut script, _) = HistoryScript::with_auth();
     let alice = script.log_in("alice", 2, "alice", "old");
     let old = script.index();
@@ -38,7 +38,7 @@ fn read_below_an_already_served_index_violates_p4() {
 }
 
 #[test]
-fn read_above_the_members_applied_index_violates_p4() {
+fn read_from_an_index_that_the_member_has_not_applied_violates_p4() {
     let (mut script, _) = HistoryScript::with_auth();
     let alice = script.log_in("alice", 2, "alice", "old");
     let old = script.index();
@@ -55,7 +55,7 @@ fn read_above_the_members_applied_index_violates_p4() {
 }
 
 #[test]
-fn violation_mentions_a_value_written_after_the_revocation() {
+fn verdict_mentions_that_a_read_returned_data_written_after_revocation() {
     let (mut script, root) = HistoryScript::with_auth();
     let alice = script.log_in("alice", 2, "alice", "old");
     let revocation = script.execute("root", 1, Some(root), revoke_role("alice", "app"));
@@ -97,7 +97,7 @@ fn stale_read_history(
 }
 
 #[test]
-fn staleness_is_measured_from_the_revocations_response() {
+fn staleness_is_measured_from_when_the_revocation_was_acknowledged() {
     for revoking_op in [
         revoke_role("alice", "app"),
         change_password("alice", "new"),

@@ -79,13 +79,13 @@ fn snapshot_must_advance_the_applied_index() {
 }
 
 #[test]
-fn snapshot_at_an_unrecorded_index_is_undecided() {
+fn snapshot_at_an_index_that_no_member_applied_is_undecided() {
     let history = change(script_with_snapshot().0, |installed| installed.index += 7);
     assert_undecided(&history, "no member recorded that index");
 }
 
 #[test]
-fn serializable_reads_after_a_snapshot_must_not_go_back() {
+fn serializable_read_must_not_be_older_than_an_installed_snapshot() {
     for (index, is_correct) in [(3, true), (1, false)] {
         let (mut script, _) = script_with_snapshot();
         let first = script.invoke("b", 3, None, local_get("x"));
@@ -104,7 +104,7 @@ fn serializable_reads_after_a_snapshot_must_not_go_back() {
 }
 
 #[test]
-fn derived_data_must_equal_what_a_restart_would_rebuild() {
+fn in_memory_data_must_equal_what_a_restart_would_rebuild() {
     let (mut script, _) = script_with_snapshot();
     let compared = |equal| What::Compared {
         member: 3,

@@ -22,7 +22,7 @@ fn fault(what: &str) -> impl Fn(&mut HistoryScript) {
 }
 
 #[test]
-fn running_member_that_stops_applying_violates_p17() {
+fn running_member_that_stops_applying_log_entries_violates_p17() {
     let words = ["n3 is stalled", "index 1 ", "reached index 3"];
     assert_violates(
         &script_with_lagging_member(7_000, |_| {}).history(),

@@ -26,7 +26,7 @@ fn answer(script: &mut HistoryScript, token: Option<u64>, op: Op, reply: Reply) 
 }
 
 #[test]
-fn read_after_a_restart_must_see_the_members_own_write() {
+fn read_after_a_restart_must_see_writes_that_the_member_acknowledged() {
     let (mut script, root, old) = restarted_behind_own_write();
     let call = script.read_at("root", 3, Some(root), local_get("/app/x"), old);
     assert_violates(
@@ -38,7 +38,7 @@ fn read_after_a_restart_must_see_the_members_own_write() {
 }
 
 #[test]
-fn member_below_its_floor_is_live_but_not_ready() {
+fn restarted_member_that_has_not_caught_up_is_live_but_not_ready() {
     let healthy = || Reply {
         names: vec![HealthProbe::HEALTHY.into()],
         ..Reply::default()
@@ -103,7 +103,7 @@ fn member_list_must_contain_every_member() {
 }
 
 #[test]
-fn voter_must_not_return_the_learner_error() {
+fn voting_member_must_not_reject_a_request_as_a_learner() {
     let (mut script, root) = HistoryScript::with_auth();
     let call = script.invoke("root", 3, Some(root), put("/app/x", "1"));
     let outcome = Outcome::Refused {
@@ -115,7 +115,7 @@ fn voter_must_not_return_the_learner_error() {
 }
 
 #[test]
-fn lag_does_not_justify_an_invalid_token_error_on_a_serializable_read() {
+fn lagging_member_must_not_reject_a_valid_token_on_a_serializable_read() {
     let (mut script, _) = HistoryScript::with_auth();
     script.lagging.insert(3);
     let alice = script.log_in("alice", 2, "alice", "old");
@@ -130,7 +130,7 @@ fn lag_does_not_justify_an_invalid_token_error_on_a_serializable_read() {
 }
 
 #[test]
-fn observer_must_receive_every_leader_in_order() {
+fn election_observer_must_receive_every_leader_in_order() {
     for (skipped, expected_text) in [(0, None), (1, Some(", expected"))] {
         let (mut script, root) = HistoryScript::with_auth();
         let call = script.invoke(

@@ -93,7 +93,7 @@ fn watch_with_revocation() -> (HistoryScript, ScriptedWatch, u64) {
 }
 
 #[test]
-fn watch_must_end_at_the_revocation_of_its_permission() {
+fn watch_must_end_when_its_permission_is_revoked() {
     let denied = Some(Refusal::PermissionDenied);
     let (mut script, watching, _) = watch_with_revocation();
     watching.end(&mut script, vec![change(2, "/app/x", "1")], denied);
@@ -296,7 +296,7 @@ fn watch_must_not_be_created_without_permission() {
 }
 
 #[test]
-fn revocation_skipped_by_a_snapshot_still_ends_the_watch() {
+fn watch_ends_even_if_its_member_learns_of_the_revocation_by_snapshot() {
     for granted_again in [true, false] {
         let (mut script, root) = HistoryScript::with_auth();
         let alice = script.log_in("alice", 1, "alice", "old");
@@ -321,7 +321,7 @@ fn revocation_skipped_by_a_snapshot_still_ends_the_watch() {
 }
 
 #[test]
-fn watch_with_unknown_outcome_passes() {
+fn watch_with_unknown_outcome_is_not_a_violation() {
     let (mut script, root) = HistoryScript::with_auth();
     let call = script.invoke("root", 2, Some(root), watch("/app/", "/app0"));
     script.time_out(call);
@@ -329,7 +329,7 @@ fn watch_with_unknown_outcome_passes() {
 }
 
 #[test]
-fn watch_may_end_as_compacted_only_if_its_next_revision_is_compacted() {
+fn watch_may_fail_as_compacted_only_if_its_next_revision_is_compacted() {
     for start_revision in [3, 4] {
         let mut script = HistoryScript::new();
         for value in ["1", "2", "3"] {

@@ -9,11 +9,11 @@
 
 mod options;
 
-use super::disturbances::{Disturbances, SLACK_US};
-use super::evidence::{ClientCall, EventPosition, RunEvidence, describe};
-use super::findings::{Findings, PropertyViolation};
+use super::disturbances::{SLACK_US, UnstablePeriods};
+use super::evidence::{ClientCall, EventPosition, IndexedHistory, describe};
+use super::findings::{CheckFindings, PropertyViolation};
 use super::jwt_expiry;
-use super::pass::ReplayPass;
+use super::pass::ReplayState;
 use crate::checker::evidence::describe::ViolationKind;
 use crate::model::{Refusal, WatcherIdentity};
 use crate::record::{Change, History, Op, Outcome, Watched, What};
@@ -44,7 +44,7 @@ struct PermissionLoss {
 }
 
 /// A range of log entries that a member skipped by installing a snapshot.
-struct SnapshotSkip {
+struct EntriesSkippedBySnapshot {
     member: u64,
     /// Index of the history event that records the snapshot installation.
     event: usize,
@@ -55,17 +55,17 @@ struct SnapshotSkip {
 /// Checks the watches of a history during and after the replay.
 pub(super) struct WatchChecker {
     /// Call numbers of the watches, grouped by the log index of the state in which each was created.
-    opening: BTreeMap<u64, Vec<u64>>,
+    by_start_index: BTreeMap<u64, Vec<u64>>,
     open: Vec<OpenWatch>,
-    skips: Vec<SnapshotSkip>,
+    skips: Vec<EntriesSkippedBySnapshot>,
     /// Log index of each compaction and the oldest revision that it kept.
     compactions: Vec<(u64, i64)>,
-    disturbances: Disturbances,
+    disturbances: UnstablePeriods,
 }
 
 impl WatchChecker {
     /// Collects the successfully created watches of the history.
-    pub(super) fn of(evidence: &RunEvidence<'_>) -> WatchChecker {
+    pub(super) fn of(evidence: &IndexedHistory<'_>) -> WatchChecker {
         let mut opening: BTreeMap<u64, Vec<u64>> = BTreeMap::new();
         for call in evidence.run.calls.values() {
             if let (Some(_), Some(served)) = (watched(call), call.served) {
@@ -77,11 +77,11 @@ impl WatchChecker {
         } else {
             (
                 snapshot_skips(evidence.history),
-                Disturbances::of(evidence.history),
+                UnstablePeriods::of(evidence.history),
             )
         };
         WatchChecker {
-            opening,
+            by_start_index: opening,
             open: Vec::new(),
             skips,
             compactions: Vec::new(),
@@ -91,7 +91,7 @@ impl WatchChecker {
 
     /// Rechecks the permissions of the open watches, and starts tracking the watches that were created at the log
     /// indices `indices`. The model must hold the state at the last of these indices.
-    pub(super) fn visit_state(&mut self, pass: &ReplayPass<'_>, indices: RangeInclusive<u64>) {
+    pub(super) fn visit_state(&mut self, pass: &ReplayState<'_>, indices: RangeInclusive<u64>) {
         let index = *indices.end();
         let generation = pass.model.accounts().generation();
         let compacted = pass.model.keys().compacted();
@@ -104,7 +104,11 @@ impl WatchChecker {
                 watch.recheck(pass, &self.skips, index);
             }
         }
-        for number in self.opening.range(indices).flat_map(|(_, calls)| calls) {
+        for number in self
+            .by_start_index
+            .range(indices)
+            .flat_map(|(_, calls)| calls)
+        {
             let call = pass.evidence.run.call(*number);
             // An expired token is ignored while auth is disabled. If it may have expired, the watch's final error shows
             // whether it had.
@@ -126,7 +130,7 @@ impl WatchChecker {
     }
 
     /// Checks the events and the cancellation that each watch received. Call this after the replay.
-    pub(super) fn finish(&self, pass: &ReplayPass<'_>, findings: &mut Findings) {
+    pub(super) fn finish(&self, pass: &ReplayState<'_>, findings: &mut CheckFindings) {
         let is_complete = pass.stop_index > pass.evidence.log.end;
         for watch in &self.open {
             let call = pass.evidence.run.call(watch.call);
@@ -139,7 +143,7 @@ impl WatchChecker {
                         .filter(|_| is_complete)
                 };
                 let options = || {
-                    let written = written(pass, call).filter(|_| is_complete)?;
+                    let written = expected_changes(pass, call).filter(|_| is_complete)?;
                     Some((
                         "P11",
                         options::check(pass.model.keys(), call, &written)?,
@@ -172,7 +176,7 @@ impl WatchChecker {
     /// slow watch, or to one that starts at a past revision.
     fn is_behind_compaction(
         &self,
-        pass: &ReplayPass<'_>,
+        pass: &ReplayState<'_>,
         call: &ClientCall<'_>,
         watched: &Watched,
     ) -> bool {
@@ -198,7 +202,7 @@ impl WatchChecker {
     /// Returns a violation if a client that kept its watch open missed an event or the cancellation.
     fn check_missed(
         &self,
-        pass: &ReplayPass<'_>,
+        pass: &ReplayState<'_>,
         watch: &OpenWatch,
         watched: &Watched,
     ) -> Option<WatchViolation> {
@@ -229,7 +233,7 @@ impl WatchChecker {
         };
         let last = watch.lost.map_or(i64::MAX, |lost| lost.revision);
         let received = watched.changes.len();
-        let missed = written(pass, call)?.into_iter().nth(received);
+        let missed = expected_changes(pass, call)?.into_iter().nth(received);
         if let Some(missed) = missed.filter(|missed| missed.revision <= last) {
             let entries = &mut pass.evidence.log.entries();
             let entry = entries.find(|entry| entry.applied.kv_revision >= missed.revision)?;
@@ -254,7 +258,7 @@ type WatchViolation = (&'static str, String, Option<u64>);
 
 impl OpenWatch {
     /// Checks whether the watch still has its permission after the auth change at `index`.
-    fn recheck(&mut self, pass: &ReplayPass<'_>, skips: &[SnapshotSkip], index: u64) {
+    fn recheck(&mut self, pass: &ReplayState<'_>, skips: &[EntriesSkippedBySnapshot], index: u64) {
         let call = pass.evidence.run.call(self.call);
         let end = call.returned.map_or(usize::MAX, |(end, _)| end.event);
         let during = call.invoked.event..end;
@@ -286,7 +290,7 @@ impl OpenWatch {
     /// reason. `too_late` is true if the watch was correctly cancelled because its next revision had been compacted.
     fn check_end(
         &self,
-        pass: &ReplayPass<'_>,
+        pass: &ReplayState<'_>,
         call: &ClientCall<'_>,
         watched: &Watched,
         too_late: bool,
@@ -326,7 +330,7 @@ impl OpenWatch {
 }
 
 /// Describes how a watch lost its permission. Also returns the number of the call that revoked it, if known.
-fn describe_loss(pass: &ReplayPass<'_>, lost: PermissionLoss) -> (String, Option<u64>) {
+fn describe_loss(pass: &ReplayState<'_>, lost: PermissionLoss) -> (String, Option<u64>) {
     let PermissionLoss { index, refusal, .. } = lost;
     let by = pass.changes.iter().find(|change| change.index == index);
     let by = by.map(|change| change.call);
@@ -344,7 +348,7 @@ fn describe_loss(pass: &ReplayPass<'_>, lost: PermissionLoss) -> (String, Option
 /// Returns a violation unless the events that a watch received are a prefix of the events that it should receive. If
 /// the log was not replayed completely, only events up to the model's revision are checked.
 fn check_changes(
-    pass: &ReplayPass<'_>,
+    pass: &ReplayState<'_>,
     call: &ClientCall<'_>,
     watched: &Watched,
     is_complete: bool,
@@ -361,7 +365,7 @@ fn check_changes(
     }
     // The model does not define the order of events within one revision.
     received.sort_unstable();
-    let mut written = written(pass, call)?.into_iter();
+    let mut written = expected_changes(pass, call)?.into_iter();
     let wrong = received.into_iter().find_map(|received| {
         let expected = written.next();
         (expected.as_ref() != Some(received)).then_some((received, expected))
@@ -376,7 +380,7 @@ fn check_changes(
 
 /// Returns the changes that a watch should receive: those in its range that pass its filters, from its start revision
 /// on.
-fn written(pass: &ReplayPass<'_>, call: &ClientCall<'_>) -> Option<Vec<Change>> {
+fn expected_changes(pass: &ReplayState<'_>, call: &ClientCall<'_>) -> Option<Vec<Change>> {
     let (Op::Watch { key, range_end, .. } | Op::WatchWith { key, range_end, .. }) = call.op else {
         return None;
     };
@@ -410,7 +414,7 @@ fn watched<'c>(call: &ClientCall<'c>) -> Option<&'c Watched> {
 }
 
 /// Returns every snapshot installation, with the member's applied index before and after it.
-fn snapshot_skips(history: &History) -> Vec<SnapshotSkip> {
+fn snapshot_skips(history: &History) -> Vec<EntriesSkippedBySnapshot> {
     let mut reached: BTreeMap<u64, u64> = BTreeMap::new();
     let mut skips = Vec::new();
     for (event, happened) in history.events.iter().enumerate() {
@@ -424,7 +428,7 @@ fn snapshot_skips(history: &History) -> Vec<SnapshotSkip> {
             What::Installed(installed) => {
                 let (member, to) = (installed.member, installed.index);
                 let from = reached.insert(member, to).unwrap_or(0);
-                skips.push(SnapshotSkip {
+                skips.push(EntriesSkippedBySnapshot {
                     member,
                     event,
                     from,

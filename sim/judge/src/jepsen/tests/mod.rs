@@ -90,7 +90,7 @@ const DEFECTS: [(&str, &str); 21] = [
 ];
 
 #[test]
-fn each_defect_is_reported_with_its_position() {
+fn each_syntax_or_content_error_is_reported_with_its_position() {
     let begin = "{:process 0, :type :invoke, :f :read}\n";
     for (text, expected) in DEFECTS {
         let actual = read_result(text.as_bytes(), None);
@@ -132,7 +132,7 @@ fn each_defect_is_reported_with_its_position() {
 }
 
 #[test]
-fn model_that_lacks_an_invoked_function_is_rejected() {
+fn history_with_an_operation_that_the_model_lacks_is_rejected() {
     let text = b"{:process 0 :type :invoke :f :cas :value [1 2]}";
     assert_eq!(
         read_result(text, Some(Object::Register)),

@@ -13,12 +13,12 @@ pub(super) fn has_order<M: Model>(model: &M, history: &History<M>) -> bool {
 }
 
 /// State of each independent part of the system, such as a key, that a call has accessed so far.
-type PartStates<'h, M> = BTreeMap<&'h str, <M as Model>::State>;
+type StatesByPartition<'h, M> = BTreeMap<&'h str, <M as Model>::State>;
 
 fn extend<'h, M: Model>(
     model: &M,
     waiting: &[&'h RecordedCall<M>],
-    states: &PartStates<'h, M>,
+    states: &StatesByPartition<'h, M>,
 ) -> bool {
     let ends = waiting.iter().filter_map(|call| match &call.end {
         CallOutcome::Answered { event, .. } => Some(*event),

@@ -12,7 +12,7 @@ use crate::text::Text;
 use crate::verdict::VerdictKind;
 
 /// A model for which random calls and plausible responses can be generated.
-trait RandomCalls: Model {
+trait RandomCallGenerator: Model {
     fn call(rng: &mut Rng) -> Self::Call;
     fn answer(call: &Self::Call, rng: &mut Rng) -> Self::Answer;
 }
@@ -21,7 +21,7 @@ fn value(rng: &mut Rng) -> Text {
     Text::from(rng.pick(&["1", "2", "nil"]))
 }
 
-impl RandomCalls for Register {
+impl RandomCallGenerator for Register {
     fn call(rng: &mut Rng) -> RegisterCall {
         let act = match rng.below(3) {
             0 => RegisterAct::Read,
@@ -44,7 +44,7 @@ impl RandomCalls for Register {
     }
 }
 
-impl RandomCalls for KeyValue {
+impl RandomCallGenerator for KeyValue {
     fn call(rng: &mut Rng) -> KeyValueCall {
         let letter = |rng: &mut Rng| Content::from(rng.pick(&["x", "y"]));
         let act = match rng.below(5) {
@@ -68,7 +68,7 @@ impl RandomCalls for KeyValue {
 }
 
 /// Generates a history of up to seven calls from three clients.
-fn history<M: RandomCalls>(rng: &mut Rng) -> History<M> {
+fn history<M: RandomCallGenerator>(rng: &mut Rng) -> History<M> {
     let mut history = History::new();
     let mut waiting: [Option<(Pending, M::Answer)>; 3] = [None, None, None];
     for _ in 0..14 {
@@ -90,7 +90,7 @@ fn history<M: RandomCalls>(rng: &mut Rng) -> History<M> {
     history
 }
 
-fn compare_with_brute_force<M: RandomCalls + Default>() {
+fn compare_with_brute_force<M: RandomCallGenerator + Default>() {
     let model = M::default();
     let (mut right, mut wrong) = (0, 0);
     for seed in 0..thorough(4_000, 400_000) {
@@ -107,7 +107,7 @@ fn compare_with_brute_force<M: RandomCalls + Default>() {
 }
 
 #[test]
-fn register_verdicts_match_brute_force() {
+fn read_write_register_verdicts_match_brute_force() {
     compare_with_brute_force::<Register>();
 }
 

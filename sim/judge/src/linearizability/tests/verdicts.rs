@@ -37,7 +37,7 @@ fn explanation_lists_a_minimal_counterexample() {
 }
 
 #[test]
-fn history_without_responses_or_over_budget_is_undecided() {
+fn verdict_is_undecided_without_responses_or_when_the_search_gives_up() {
     let mut history = History::new();
     let none = check(&Register::default(), &history);
     assert_eq!(none.kind, VerdictKind::Undecided);
@@ -62,7 +62,7 @@ fn history_without_responses_or_over_budget_is_undecided() {
 }
 
 #[test]
-fn read_of_unwritten_value_is_a_violation_even_over_budget() {
+fn read_of_unwritten_value_is_a_violation_even_if_the_search_gives_up() {
     let mut history = long_history_with_stale_read();
     let call = history.invoke("late", RegisterCall::read(""));
     history.answer(call, RegisterAnswer::Value("never written".into()));

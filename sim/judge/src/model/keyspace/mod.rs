@@ -5,7 +5,7 @@ mod selection;
 use super::fingerprint::FingerprintHasher;
 use super::leases::LeaseTable;
 use super::refusal::Refusal;
-use super::span::Span;
+use super::span::KeyRange;
 use crate::record::{Change, Op, Pair, Reply};
 use crate::text::Text;
 use imbl::{OrdMap, Vector};
@@ -197,7 +197,7 @@ impl Keyspace {
 
     /// Returns the key-value pairs in a key range at `revision`, in key order.
     pub(crate) fn pairs(&self, key: &str, range_end: &str, revision: i64) -> Vec<&Pair> {
-        let span = Span::new(key, range_end);
+        let span = KeyRange::new(key, range_end);
         let from = self.keys.range::<_, Text>(Text::from(key)..);
         from.take_while(|(key, _)| !span.ends_before(key))
             .filter_map(|(_, versions)| {
@@ -214,7 +214,7 @@ impl Keyspace {
 
     /// Returns every put and deletion in a key range from revision `from` onwards, in order.
     pub(crate) fn changes(&self, key: &str, range_end: &str, from: i64) -> Vec<Change> {
-        let span = Span::new(key, range_end);
+        let span = KeyRange::new(key, range_end);
         let keys = self.keys.range::<_, Text>(Text::from(key)..);
         let keys = keys.take_while(|(key, _)| !span.ends_before(key));
         let mut changes: Vec<Change> = keys

@@ -15,12 +15,12 @@ use std::ops::Bound;
 struct RevisionInterval {
     low: i64,
     high: i64,
-    writes: UnobservedWrites,
+    writes: UnansweredWriteCount,
 }
 
 /// Number of writes to a key, within an interval of revisions, that must have been made by calls without a response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum UnobservedWrites {
+enum UnansweredWriteCount {
     /// Exactly this many puts, as the key's version numbers show.
     Exactly(i64),
     /// At least one write, because the key must have been deleted. There may be further writes.
@@ -29,12 +29,12 @@ enum UnobservedWrites {
     Any,
 }
 
-impl UnobservedWrites {
+impl UnansweredWriteCount {
     fn at_least(self) -> i64 {
         match self {
-            UnobservedWrites::Exactly(count) => count,
-            UnobservedWrites::AtLeastOne => 1,
-            UnobservedWrites::Any => 0,
+            UnansweredWriteCount::Exactly(count) => count,
+            UnansweredWriteCount::AtLeastOne => 1,
+            UnansweredWriteCount::Any => 0,
         }
     }
 }
@@ -95,7 +95,7 @@ impl KeyFacts<'_> {
         from: i64,
         to: &mut Vec<RevisionInterval>,
     ) -> bool {
-        let mut push = |low: i64, high: i64, writes: UnobservedWrites| {
+        let mut push = |low: i64, high: i64, writes: UnansweredWriteCount| {
             if high > low {
                 to.push(RevisionInterval { low, high, writes });
             }
@@ -107,8 +107,8 @@ impl KeyFacts<'_> {
         {
             // A pair that existed before must have been deleted within the interval.
             let deletions = |low: i64, high: i64| match last {
-                Some(_) if !observations.is_deleted(low, high) => UnobservedWrites::AtLeastOne,
-                _ => UnobservedWrites::Any,
+                Some(_) if !observations.is_deleted(low, high) => UnansweredWriteCount::AtLeastOne,
+                _ => UnansweredWriteCount::Any,
             };
             match (last, seen) {
                 (_, None) => push(low, *at, deletions(low, *at)),
@@ -118,7 +118,11 @@ impl KeyFacts<'_> {
                     if missing < 0 || seen.mod_revision < last.mod_revision {
                         return false;
                     }
-                    push(low, seen.mod_revision, UnobservedWrites::Exactly(missing));
+                    push(
+                        low,
+                        seen.mod_revision,
+                        UnansweredWriteCount::Exactly(missing),
+                    );
                 }
                 (_, Some(seen)) => {
                     let created = seen.create_revision;
@@ -134,7 +138,7 @@ impl KeyFacts<'_> {
                     push(
                         created.saturating_sub(1),
                         created,
-                        UnobservedWrites::Exactly(i64::from(!is_attributed)),
+                        UnansweredWriteCount::Exactly(i64::from(!is_attributed)),
                     );
                     let puts = observations.puts_between(created, seen.mod_revision);
                     let missing = seen.version.saturating_sub(1).saturating_sub(puts);
@@ -144,13 +148,13 @@ impl KeyFacts<'_> {
                     push(
                         created,
                         seen.mod_revision,
-                        UnobservedWrites::Exactly(missing),
+                        UnansweredWriteCount::Exactly(missing),
                     );
                 }
             }
             (last, low) = (*seen, (*at).max(low));
         }
-        push(low, i64::MAX, UnobservedWrites::Any);
+        push(low, i64::MAX, UnansweredWriteCount::Any);
         true
     }
 
@@ -213,11 +217,11 @@ impl KeyFacts<'_> {
             }
             while let Some(interval) = waiting.next_if(|interval| interval.low < slot) {
                 match interval.writes {
-                    UnobservedWrites::Exactly(count) if count > 0 => {
+                    UnansweredWriteCount::Exactly(count) if count > 0 => {
                         open.push(Reverse((interval.high, count)));
                     }
-                    UnobservedWrites::Exactly(_) => {}
-                    UnobservedWrites::Any | UnobservedWrites::AtLeastOne => {
+                    UnansweredWriteCount::Exactly(_) => {}
+                    UnansweredWriteCount::Any | UnansweredWriteCount::AtLeastOne => {
                         any_until = any_until.max(interval.high);
                     }
                 }

@@ -7,7 +7,7 @@
 mod matching;
 
 use super::calls::{CallResult, ObservedCall};
-use crate::model::{Keyspace, Span};
+use crate::model::{KeyRange, Keyspace};
 use crate::record::{Op, Pair, Reply};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -61,7 +61,7 @@ pub(super) enum WritePriority {
 
 /// A key-value pair that a read returned but that no call can have written.
 #[derive(Clone, Debug)]
-pub(super) struct UnwrittenPair {
+pub(super) struct PairWithoutWriter {
     pub(super) revision: i64,
     pub(super) key: String,
 }
@@ -204,7 +204,7 @@ impl<'h> KeyFacts<'h> {
     fn note_deletes(&mut self, op: &Op, at: RevisionPosition) {
         match op {
             Op::Delete { key, range_end, .. } if at.writes => {
-                let span = Span::new(key, range_end);
+                let span = KeyRange::new(key, range_end);
                 let from = (Bound::Included(key.as_str()), Bound::Unbounded);
                 for (name, observations) in self.keys.range_mut::<str, _>(from) {
                     if span.ends_before(name) {
@@ -226,7 +226,7 @@ impl<'h> KeyFacts<'h> {
 
     /// Records the revisions that unanswered calls are known to have created. `pinned` maps the index of each such call
     /// to its revision.
-    pub(super) fn record_pinned(
+    pub(super) fn record_inferred_writers(
         &mut self,
         calls: &[ObservedCall<'h>],
         pinned: &BTreeMap<usize, i64>,
@@ -243,7 +243,7 @@ impl<'h> KeyFacts<'h> {
 
     /// Records the contents of a key range at a revision.
     fn record_range(&mut self, key: &str, range_end: &str, pairs: &'h [Pair], revision: i64) {
-        let span = Span::new(key, range_end);
+        let span = KeyRange::new(key, range_end);
         for (name, observations) in self
             .keys
             .range_mut::<str, _>((Bound::Included(key), Bound::Unbounded))
@@ -268,7 +268,7 @@ impl<'h> KeyFacts<'h> {
         }
         let mut fits = true;
         for_each_written(op, &mut |key, range_end| {
-            let span = Span::new(key, range_end);
+            let span = KeyRange::new(key, range_end);
             for (name, observations) in self
                 .keys
                 .range::<str, _>((Bound::Included(key), Bound::Unbounded))
@@ -278,7 +278,8 @@ impl<'h> KeyFacts<'h> {
                 }
                 let written = after.pair(name);
                 let is_new = written.is_none_or(|pair| pair.mod_revision == revision);
-                fits &= !is_new || self.fits(observations, written, revision);
+                fits &=
+                    !is_new || self.is_consistent_with_next_read(observations, written, revision);
             }
         });
         fits
@@ -286,7 +287,7 @@ impl<'h> KeyFacts<'h> {
 
     /// Returns whether a put (`written`) or a deletion (`None`) of a key at `revision` is consistent with the next read
     /// of that key.
-    fn fits(
+    fn is_consistent_with_next_read(
         &self,
         observations: &KeyObservations<'_>,
         written: Option<&Pair>,
@@ -367,11 +368,11 @@ impl<'h> KeyFacts<'h> {
     ///
     /// # Errors
     /// Returns a key-value pair that a read returned but that no call can have written.
-    pub(super) fn pin(
+    pub(super) fn infer_writers(
         &self,
         calls: &[ObservedCall<'_>],
         optional: &[usize],
-    ) -> Result<BTreeMap<usize, i64>, UnwrittenPair> {
+    ) -> Result<BTreeMap<usize, i64>, PairWithoutWriter> {
         let mut pinned = BTreeMap::new();
         for (revision, pairs) in &self.pairs_by_revision {
             let can_have_written = |id: &usize| {
@@ -380,7 +381,7 @@ impl<'h> KeyFacts<'h> {
                     .iter()
                     .all(|(key, pair)| may_write(op, key, &pair.value))
             };
-            let orphan = UnwrittenPair {
+            let orphan = PairWithoutWriter {
                 revision: *revision,
                 key: pairs.keys().next().copied().unwrap_or_default().to_owned(),
             };

@@ -1,7 +1,7 @@
 //! Selects and ranks the calls that may come next in the linearization. The most promising candidate is last in each
 //! list.
 
-use super::super::state::{SearchState, StepResult};
+use super::super::state::{CallStepResult, SearchState};
 use super::{LOOKAHEAD_EVENTS, OrderResult, OrderSearch};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -41,11 +41,11 @@ impl OrderSearch<'_, '_, '_, '_> {
                 continue;
             }
             match self.step(state, id) {
-                StepResult::Changed(after) if self.permits(id, state, &after) => {
+                CallStepResult::Changed(after) if self.is_transition_allowed(id, state, &after) => {
                     found.push((id, true, after));
                 }
                 // The call is valid here without changing the state.
-                StepResult::Unchanged if !self.must_change(id) => {
+                CallStepResult::Unchanged if !self.must_change(id) => {
                     found.push((id, false, state.clone()))
                 }
                 _ => {}
@@ -62,20 +62,21 @@ impl OrderSearch<'_, '_, '_, '_> {
     pub(super) fn next_optional(&mut self, state: &SearchState) -> Vec<(usize, bool, SearchState)> {
         let mut found = Vec::new();
         let deadline = self.deadline();
-        let urgent = self.ends.first().map(|(_, id)| *id);
+        let urgent = self.deadlines.first().map(|(_, id)| *id);
         let wanted = self.needed_by_slices(state);
         let mut next = self.optional.first();
         while let Some(id) = next.filter(|id| self.problem.sent(*id) < deadline) {
             next = self.optional.after(id);
-            let twin = self.problem.twin[id].filter(|twin| self.optional.was_created_with(*twin));
+            let twin = self.problem.previous_identical[id]
+                .filter(|twin| self.optional.was_created_with(*twin));
             if twin.is_some_and(|twin| !self.placed[twin]) || !self.may_be_next(id, state) {
                 continue;
             }
-            if let StepResult::Changed(after) = self.step(state, id)
-                && self.permits(id, state, &after)
+            if let CallStepResult::Changed(after) = self.step(state, id)
+                && self.is_transition_allowed(id, state, &after)
             {
                 let helps = urgent.is_some_and(|urgent| {
-                    !matches!(self.step(&after, urgent), StepResult::Invalid)
+                    !matches!(self.step(&after, urgent), CallStepResult::Invalid)
                 });
                 let op = self.problem.call(id).op;
                 let key_priority = self.problem.facts().priority(op, state.model.keys());

@@ -21,8 +21,8 @@ mod candidates;
 mod placement;
 
 use super::calls::CallResult;
-use super::problem::OrderProblem;
-use super::state::{SearchScope, SearchState, StepResult};
+use super::problem::OrderSearchInput;
+use super::state::{CallStepResult, SearchScope, SearchState};
 use crate::linearizability::{Budget, IndexList};
 use crate::random::Rng;
 use crate::record::Op;
@@ -53,7 +53,7 @@ const LOOKAHEAD_EVENTS: usize = 400;
 
 /// Maximum number of memoised visits per state. Each visit stores the set of calls of unknown outcome that were used to
 /// reach the state. Comparing more sets is not worth the time.
-const SETS_MAX: usize = 16;
+const VISITS_PER_STATE_MAX: usize = 16;
 
 /// A choice point on the search stack.
 struct SearchFrame {
@@ -69,7 +69,7 @@ struct SearchFrame {
 
 /// State of one depth-first search for an order of the calls.
 pub(super) struct OrderSearch<'p, 'g, 'c, 'h> {
-    problem: &'p OrderProblem<'g, 'c, 'h>,
+    problem: &'p OrderSearchInput<'g, 'c, 'h>,
     placed: Vec<bool>,
     order: Vec<usize>,
     /// Calls that must still be added to the linearization, because they were answered or are known to have taken
@@ -78,7 +78,7 @@ pub(super) struct OrderSearch<'p, 'g, 'c, 'h> {
     optional: IndexList,
     /// Calls that must still be added to the linearization, as `(deadline, call index)`. The deadline is the index of
     /// the history event before which the call must take effect.
-    ends: BTreeSet<(usize, usize)>,
+    deadlines: BTreeSet<(usize, usize)>,
     /// For each key-value revision, the number of calls that saw it without writing and that must still be added to the
     /// linearization.
     readers: BTreeMap<i64, u32>,
@@ -87,10 +87,10 @@ pub(super) struct OrderSearch<'p, 'g, 'c, 'h> {
     writers: BTreeMap<i64, usize>,
     /// Number of calls that must still be added to the linearization, by `(key-value revision, whether the call
     /// writes)`. Used only in a search over the calls of one user or role, to keep them in revision order.
-    ranks: BTreeMap<(i64, bool), u32>,
+    remaining_by_revision: BTreeMap<(i64, bool), u32>,
     /// For each auth revision, the number of successful AuthStatus calls that returned it and are not yet in the
     /// linearization.
-    probes: BTreeMap<u64, u32>,
+    auth_status_calls: BTreeMap<u64, u32>,
     /// Number of calls that failed with a future-revision error and are not yet in the linearization.
     future_revision_errors: u32,
     /// For each AuthStatus call that is not yet in the linearization: the auth revision that it returned, and the
@@ -106,13 +106,13 @@ pub(super) struct OrderSearch<'p, 'g, 'c, 'h> {
     is_extra_change: Vec<bool>,
     /// Inputs of the lookahead searches, one for each slice (the calls of one user or role). A slice is searched again
     /// after each step that affects it.
-    slices: &'p [OrderProblem<'g, 'c, 'h>],
+    slices: &'p [OrderSearchInput<'g, 'c, 'h>],
     /// Indices into `slices`, in the order in which they are checked. A slice that had no valid order moves to the
     /// front.
     slice_order: Vec<usize>,
     /// For each login, the concurrent calls that may invalidate its token: creations, deletions and password changes of
     /// its user, and AuthDisable.
-    epoch_changers: BTreeMap<usize, Vec<usize>>,
+    token_invalidators: BTreeMap<usize, Vec<usize>>,
     /// Hash of the set of calls in the partial linearization, except for those that could be left out.
     /// `placed_optional` holds those as a bit set.
     placed_hash: u128,
@@ -130,8 +130,8 @@ impl<'p, 'g, 'c, 'h> OrderSearch<'p, 'g, 'c, 'h> {
     /// Creates a search without running it. Each element of `parts` holds the calls of one user or role, which the
     /// search uses to look ahead for dead ends. `parts` may be empty.
     pub(super) fn new(
-        problem: &'p OrderProblem<'g, 'c, 'h>,
-        parts: &'p [OrderProblem<'g, 'c, 'h>],
+        problem: &'p OrderSearchInput<'g, 'c, 'h>,
+        parts: &'p [OrderSearchInput<'g, 'c, 'h>],
         budget: Budget,
     ) -> OrderSearch<'p, 'g, 'c, 'h> {
         let count = problem.constraints.calls.len();
@@ -141,11 +141,11 @@ impl<'p, 'g, 'c, 'h> OrderSearch<'p, 'g, 'c, 'h> {
             order: Vec::new(),
             required: IndexList::of(&problem.required, count),
             optional: IndexList::of(&problem.optional, count),
-            ends: BTreeSet::new(),
+            deadlines: BTreeSet::new(),
             readers: BTreeMap::new(),
             writers: BTreeMap::new(),
-            ranks: BTreeMap::new(),
-            probes: BTreeMap::new(),
+            remaining_by_revision: BTreeMap::new(),
+            auth_status_calls: BTreeMap::new(),
             future_revision_errors: 0,
             pending_auth_changes: BTreeMap::new(),
             extra_changes_allowed: BTreeMap::new(),
@@ -153,7 +153,7 @@ impl<'p, 'g, 'c, 'h> OrderSearch<'p, 'g, 'c, 'h> {
             is_extra_change: Vec::new(),
             slices: parts,
             slice_order: (0..parts.len()).collect(),
-            epoch_changers: BTreeMap::new(),
+            token_invalidators: BTreeMap::new(),
             placed_hash: 0,
             placed_optional: vec![0; count.div_ceil(64)],
             visited: BTreeMap::new(),
@@ -179,7 +179,7 @@ impl<'p, 'g, 'c, 'h> OrderSearch<'p, 'g, 'c, 'h> {
     /// linearization. Only calls that return by the history event `until` have to be ordered.
     fn look_ahead(
         &mut self,
-        part: &OrderProblem<'g, 'c, 'h>,
+        part: &OrderSearchInput<'g, 'c, 'h>,
         state: &SearchState,
         until: usize,
     ) -> OrderResult {
@@ -258,7 +258,7 @@ impl<'p, 'g, 'c, 'h> OrderSearch<'p, 'g, 'c, 'h> {
         let mut is_viable = true;
         loop {
             self.note_best();
-            if self.ends.is_empty() {
+            if self.deadlines.is_empty() {
                 return OrderResult::Order(std::mem::take(&mut self.order));
             }
             if is_viable && self.visit(&state) {
@@ -333,20 +333,26 @@ impl<'p, 'g, 'c, 'h> OrderSearch<'p, 'g, 'c, 'h> {
                 continue;
             }
             let (changes, after) = match self.step(&state, id) {
-                StepResult::Invalid if is_required => {
+                CallStepResult::Invalid if is_required => {
                     return Err(format!("invalid response: {:?}", self.problem.call(id)));
                 }
-                StepResult::Unchanged if self.must_change(id) => {
+                CallStepResult::Unchanged if self.must_change(id) => {
                     return Err(format!("changes nothing: {:?}", self.problem.call(id)));
                 }
-                StepResult::Unchanged if is_required => (false, state.clone()),
-                StepResult::Invalid | StepResult::Unchanged => continue,
+                CallStepResult::Unchanged if is_required => (false, state.clone()),
+                CallStepResult::Invalid | CallStepResult::Unchanged => continue,
                 // The search omits lost writes after the last observed revision.
-                StepResult::Changed(after) if !is_required && self.is_unseen(&state, &after) => {
+                CallStepResult::Changed(after)
+                    if !is_required && self.is_unseen(&state, &after) =>
+                {
                     continue;
                 }
-                StepResult::Changed(after) if self.permits(id, &state, &after) => (true, after),
-                StepResult::Changed(_) => {
+                CallStepResult::Changed(after)
+                    if self.is_transition_allowed(id, &state, &after) =>
+                {
+                    (true, after)
+                }
+                CallStepResult::Changed(_) => {
                     return Err(format!("not permitted: {:?}", self.problem.call(id)));
                 }
             };
@@ -394,7 +400,7 @@ impl<'p, 'g, 'c, 'h> OrderSearch<'p, 'g, 'c, 'h> {
     }
 
     fn note_best(&mut self) {
-        let required = self.problem.required.len() - self.ends.len();
+        let required = self.problem.required.len() - self.deadlines.len();
         if required > self.best_required || self.best.is_empty() {
             self.best_required = required;
             self.best.clone_from(&self.order);
@@ -404,10 +410,10 @@ impl<'p, 'g, 'c, 'h> OrderSearch<'p, 'g, 'c, 'h> {
     /// Returns the index of the history event before which the next call must take effect. This is the earliest
     /// deadline among the calls that must still be linearized.
     fn deadline(&self) -> usize {
-        self.ends.first().map_or(usize::MAX, |(end, _)| *end)
+        self.deadlines.first().map_or(usize::MAX, |(end, _)| *end)
     }
 
-    fn step(&mut self, state: &SearchState, id: usize) -> StepResult {
+    fn step(&mut self, state: &SearchState, id: usize) -> CallStepResult {
         self.steps += 1;
         let (call, scope) = (self.problem.call(id), self.problem.scope);
         if self.required.was_created_with(id) {
@@ -433,14 +439,14 @@ impl<'p, 'g, 'c, 'h> OrderSearch<'p, 'g, 'c, 'h> {
                     continue;
                 }
                 match self.step(&state, id) {
-                    StepResult::Invalid => {}
-                    StepResult::Unchanged if !self.may_matter_later(id) => {
+                    CallStepResult::Invalid => {}
+                    CallStepResult::Unchanged if !self.may_matter_later(id) => {
                         self.place(id, false);
                         moved = true;
                     }
-                    StepResult::Unchanged => {}
-                    StepResult::Changed(after) => {
-                        if self.permits(id, &state, &after)
+                    CallStepResult::Unchanged => {}
+                    CallStepResult::Changed(after) => {
+                        if self.is_transition_allowed(id, &state, &after)
                             && self.is_safe_to_place(id, &state, &after)
                         {
                             self.place(id, true);
@@ -490,7 +496,7 @@ impl<'p, 'g, 'c, 'h> OrderSearch<'p, 'g, 'c, 'h> {
             (SearchScope::Whole, Some(at)) => at.revision == state.model.kv_revision(),
             // A slice does not track revision numbers, but it respects their order.
             (SearchScope::Slice(_), Some(at)) => {
-                let first = self.ranks.first_key_value();
+                let first = self.remaining_by_revision.first_key_value();
                 first.is_none_or(|(first, _)| *first >= (at.revision, at.writes))
             }
             (_, None) => true,
@@ -499,9 +505,9 @@ impl<'p, 'g, 'c, 'h> OrderSearch<'p, 'g, 'c, 'h> {
 
     /// Returns whether the call `id` may change the state from `before` to `after` at this point. It may not if that
     /// makes a remaining call impossible, for example a read that still has to see `before`.
-    fn permits(&self, id: usize, before: &SearchState, after: &SearchState) -> bool {
+    fn is_transition_allowed(&self, id: usize, before: &SearchState, after: &SearchState) -> bool {
         if matches!(self.problem.scope, SearchScope::Slice(_)) {
-            return self.fits_before_probes(id); // A slice's revisions differ from the cluster's.
+            return self.fits_before_auth_status_calls(id); // A slice's revisions differ from the cluster's.
         }
         let revision = before.model.kv_revision();
         if after.model.kv_revision() != revision {
@@ -536,7 +542,7 @@ impl<'p, 'g, 'c, 'h> OrderSearch<'p, 'g, 'c, 'h> {
         }
         let sent_before = |probe: &usize| self.problem.ended(id) < self.problem.sent(*probe);
         let waits = self.required.was_created_with(id) && self.must_bump_auth_revision(id);
-        !self.probes.contains_key(&revision)
+        !self.auth_status_calls.contains_key(&revision)
             && self
                 .pending_auth_changes
                 .iter()
@@ -549,7 +555,7 @@ impl<'p, 'g, 'c, 'h> OrderSearch<'p, 'g, 'c, 'h> {
     /// Returns whether the call can be linearized now without raising the auth revision above the value that a
     /// remaining AuthStatus call returned. Always true if the call cannot increment the revision, or if its increment
     /// is already accounted for.
-    fn fits_before_probes(&self, id: usize) -> bool {
+    fn fits_before_auth_status_calls(&self, id: usize) -> bool {
         if !self.would_be_extra_change(id) {
             return true;
         }
@@ -566,7 +572,7 @@ impl<'p, 'g, 'c, 'h> OrderSearch<'p, 'g, 'c, 'h> {
         if after.model.kv_revision() != before.model.kv_revision() {
             return self.future_revision_errors == 0;
         }
-        let movers = self.epoch_changers.get(&id);
+        let movers = self.token_invalidators.get(&id);
         movers.is_some_and(|movers| movers.iter().all(|mover| self.placed[*mover]))
     }
 
@@ -586,7 +592,7 @@ impl<'p, 'g, 'c, 'h> OrderSearch<'p, 'g, 'c, 'h> {
         {
             return false;
         }
-        if sets.len() < SETS_MAX {
+        if sets.len() < VISITS_PER_STATE_MAX {
             sets.push(self.placed_optional.clone().into_boxed_slice());
         }
         true

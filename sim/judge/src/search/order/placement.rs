@@ -49,12 +49,16 @@ impl OrderSearch<'_, '_, '_, '_> {
         self.placed_hash ^= hasher.finish();
         let end = (self.problem.ended(id), id);
         if is_pending {
-            self.ends.insert(end);
+            self.deadlines.insert(end);
         } else {
-            self.ends.remove(&end);
+            self.deadlines.remove(&end);
         }
         if let (SearchScope::Slice(_), Some(at)) = (self.problem.scope, self.problem.position(id)) {
-            adjust_count(&mut self.ranks, (at.revision, at.writes), is_pending);
+            adjust_count(
+                &mut self.remaining_by_revision,
+                (at.revision, at.writes),
+                is_pending,
+            );
         }
         match self.problem.position(id) {
             Some(at) if at.writes && is_pending => {
@@ -71,8 +75,8 @@ impl OrderSearch<'_, '_, '_, '_> {
             CallResult::Done(Reply {
                 auth: Some(auth), ..
             }) => {
-                adjust_count(&mut self.probes, auth.revision, is_pending);
-                self.set_probe_pending(id, auth.revision, is_pending);
+                adjust_count(&mut self.auth_status_calls, auth.revision, is_pending);
+                self.set_auth_status_pending(id, auth.revision, is_pending);
             }
             CallResult::Refused(Refusal::FutureRevision) => {
                 self.future_revision_errors = if is_pending {
@@ -111,12 +115,17 @@ impl OrderSearch<'_, '_, '_, '_> {
     /// Updates `pending_auth_changes` for an AuthStatus call that returned the auth revision `revision`. If
     /// `is_pending` is true, records how many auth changes must still be linearized before the call. Otherwise removes
     /// that record.
-    pub(super) fn set_probe_pending(&mut self, probe: usize, revision: u64, is_pending: bool) {
+    pub(super) fn set_auth_status_pending(
+        &mut self,
+        status_call: usize,
+        revision: u64,
+        is_pending: bool,
+    ) {
         if !is_pending {
-            self.pending_auth_changes.remove(&probe);
+            self.pending_auth_changes.remove(&status_call);
             return;
         }
-        let sent = self.problem.sent(probe);
+        let sent = self.problem.sent(status_call);
         let due = self.problem.required.iter().filter(|id| {
             let call = self.problem.call(**id);
             let counts = !matches!(call.result, CallResult::Refused(_))
@@ -124,7 +133,7 @@ impl OrderSearch<'_, '_, '_, '_> {
             counts && !self.placed[**id] && self.problem.ended(**id) < sent
         });
         self.pending_auth_changes
-            .insert(probe, (revision, due.count() as u64));
+            .insert(status_call, (revision, due.count() as u64));
     }
 
     pub(super) fn find_epoch_changers(&mut self) {
@@ -149,7 +158,7 @@ impl OrderSearch<'_, '_, '_, '_> {
                 .chain(&for_all_users)
                 .filter(|changer| problem.sent(**changer) < problem.ended(*id))
                 .filter(|changer| problem.ended(**changer) > problem.sent(*id));
-            self.epoch_changers
+            self.token_invalidators
                 .insert(*id, concurrent.copied().collect());
         }
     }

@@ -32,7 +32,7 @@ fn mutated(seed: u64) -> Option<History> {
 }
 
 #[test]
-fn counterexample_is_sufficient_and_minimal() {
+fn counterexample_has_no_valid_order_and_needs_every_call() {
     let (mut named_several, mut minimal) = (0, 0);
     for history in (0..3_000).filter_map(mutated) {
         let SearchOutcome::Impossible(found) = find_order(&history, AMPLE_BUDGET) else {
@@ -60,7 +60,7 @@ fn counterexample_is_sufficient_and_minimal() {
 /// A search over the calls of one role does not track the caller's permissions. The explanation must therefore take the
 /// state that it shows from an order of all calls.
 #[test]
-fn wrong_role_get_response_is_explained_with_the_role_state() {
+fn explanation_of_wrong_role_get_response_shows_the_roles_permissions() {
     let mut explained = 0;
     for seed in 1..=12 {
         let size = WorkloadParams {
@@ -105,7 +105,7 @@ fn clear_last_permissions(history: &mut History) -> bool {
 /// To prove that no call wrote a value that a read returned, the counterexample needs the response of every call that
 /// tried to write it. This includes rejections that reveal nothing else about the state.
 #[test]
-fn counterexample_for_unwritten_pair_includes_the_rejected_write() {
+fn counterexample_for_read_of_unwritten_value_includes_the_rejected_put() {
     let parse_history = |text: &str| -> History {
         let events = text
             .lines()
@@ -135,7 +135,7 @@ fn counterexample_for_unwritten_pair_includes_the_rejected_write() {
 }
 
 #[test]
-fn dropping_responses_equals_reading_a_history_without_them() {
+fn ignoring_responses_gives_same_calls_as_a_history_that_lacks_them() {
     for history in (0..300).filter_map(mutated) {
         let mut rng = Rng(history.events.len() as u64);
         let calls = calls::read(&history).expect("the generator produces only known errors");

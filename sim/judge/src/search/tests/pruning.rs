@@ -3,8 +3,8 @@
 
 use super::super::Budget;
 use super::super::order::{OrderResult, OrderSearch};
-use super::super::problem::{ForcedCalls, OrderConstraints, OrderProblem};
-use super::super::slice::AuthSlice;
+use super::super::problem::{InferredCallOutcomes, OrderConstraints, OrderSearchInput};
+use super::super::slice::UserOrRoleSlice;
 use super::super::state::SearchScope;
 use super::super::{SearchOutcome, calls, find_order};
 use crate::search::workload::{WorkloadParams, generate, generate_with_order};
@@ -19,14 +19,14 @@ fn assert_actual_order_is_not_pruned(seed: u64, params: WorkloadParams) {
     let (history, order) = generate_with_order(seed, params);
     let calls = calls::read(&history).unwrap();
     let mut constraints = OrderConstraints::new(&calls, |_| true).unwrap();
-    let slices = AuthSlice::all(&calls);
-    let forced = ForcedCalls::find(&constraints, &slices);
+    let slices = UserOrRoleSlice::all(&calls);
+    let forced = InferredCallOutcomes::find(&constraints, &slices);
     constraints.apply_forced(&forced);
-    let parts: Vec<OrderProblem<'_, '_, '_>> = slices
+    let parts: Vec<OrderSearchInput<'_, '_, '_>> = slices
         .iter()
-        .map(|slice| OrderProblem::new(&constraints, SearchScope::Slice(slice)))
+        .map(|slice| OrderSearchInput::new(&constraints, SearchScope::Slice(slice)))
         .collect();
-    let whole = OrderProblem::new(&constraints, SearchScope::Whole);
+    let whole = OrderSearchInput::new(&constraints, SearchScope::Whole);
     let index_of = |number: &u64| calls.iter().position(|call| call.number == *number);
     let order: Vec<usize> = order.iter().filter_map(index_of).collect();
     let followed = OrderSearch::new(&whole, &parts, BUDGET).follow(&order);
@@ -34,7 +34,7 @@ fn assert_actual_order_is_not_pruned(seed: u64, params: WorkloadParams) {
 }
 
 #[test]
-fn actual_order_is_never_pruned() {
+fn search_never_prunes_the_true_execution_order() {
     for seed in 1..=12 {
         for unknown_percent in [0, 20, 40] {
             let params = WorkloadParams {
@@ -49,7 +49,7 @@ fn actual_order_is_never_pruned() {
 }
 
 #[test]
-fn actual_order_is_never_pruned_with_a_third_of_responses_lost() {
+fn search_keeps_true_execution_order_when_a_third_of_responses_are_lost() {
     for seed in 1..=6 {
         let params = WorkloadParams {
             clients: 16,
@@ -76,7 +76,7 @@ fn randomised_search_agrees_with_heuristic_search() {
         let Ok(constraints) = OrderConstraints::new(&calls, |_| true) else {
             continue;
         };
-        let whole = OrderProblem::new(&constraints, SearchScope::Whole);
+        let whole = OrderSearchInput::new(&constraints, SearchScope::Whole);
         let plain = OrderSearch::new(&whole, &[], BUDGET).run();
         for attempt in 1..=5 {
             let varied = OrderSearch::new(&whole, &[], BUDGET)
@@ -96,7 +96,7 @@ fn randomised_search_agrees_with_heuristic_search() {
 /// deletions that must have happened, from grants that increment the auth revision, or from the revision order of one
 /// user's calls.
 #[test]
-fn large_histories_with_a_third_of_responses_lost_are_decided() {
+fn search_reaches_verdict_on_large_histories_with_many_lost_responses() {
     for seed in [3, 10, 12] {
         let mut params = WorkloadParams {
             clients: 16,

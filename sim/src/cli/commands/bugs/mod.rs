@@ -8,7 +8,7 @@ mod scenario_search;
 use super::run::scenarios;
 use super::{CommandError, ExitStatus};
 use crate::cli::args::BugsArgs;
-use crate::cli::checked_args::{CheckedArgs, bugs_by_slug};
+use crate::cli::checked_args::{ValidatedArgs, bugs_by_slug};
 use crate::cli::options::OutputFormat;
 use crate::cli::output::json_line;
 use gatehouse::planted::Bug;
@@ -22,7 +22,7 @@ use std::io::Write;
 /// Returns an error if the arguments are invalid or stdout cannot be written.
 pub(crate) fn execute(
     bugs_args: &BugsArgs,
-    args: &CheckedArgs,
+    args: &ValidatedArgs,
     out: &mut impl Write,
 ) -> Result<ExitStatus, CommandError> {
     let mut bugs: Vec<Bug> = args.bugs.clone();

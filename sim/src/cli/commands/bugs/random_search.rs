@@ -1,11 +1,11 @@
 //! Searches for a planted bug with generated plans, trying seeds in order until one detects it.
 
-use super::row::{BugLine, is_detected_by_expected_property};
+use super::row::{BugDetectionResult, is_detected_by_expected_property};
 use crate::cli::args::BugsArgs;
-use crate::cli::checked_args::CheckedArgs;
+use crate::cli::checked_args::ValidatedArgs;
 use gatehouse::planted::Bug;
-use gatehouse_sim::fuzz::{self, Profile};
-use gatehouse_sim::run::{Run, RunSpec, run_each};
+use gatehouse_sim::fuzz::{self, FuzzProfile};
+use gatehouse_sim::run::{FinishedRun, RunSpec, run_each};
 use gatehouse_sim::shrink::{LONGEST, after, shrink};
 use std::ops::{ControlFlow, RangeInclusive};
 use std::sync::Arc;
@@ -15,9 +15,9 @@ use std::time::Instant;
 const DEFAULT_SEEDS: RangeInclusive<u64> = 1..=10_000;
 
 /// Runs generated plans until one detects `bug`, the seeds are exhausted, or the time limit is reached.
-pub(super) fn search(bug: Bug, bugs_args: &BugsArgs, args: &CheckedArgs) -> BugLine {
+pub(super) fn search(bug: Bug, bugs_args: &BugsArgs, args: &ValidatedArgs) -> BugDetectionResult {
     let start = Instant::now();
-    let profile = Profile::showing(bug);
+    let profile = FuzzProfile::showing(bug);
     let seeds = bugs_args.seeds.given().unwrap_or(DEFAULT_SEEDS);
     let first = *seeds.start();
     let work = |number: usize| {
@@ -29,7 +29,7 @@ pub(super) fn search(bug: Bug, bugs_args: &BugsArgs, args: &CheckedArgs) -> BugL
         }
     };
     let mut runs = 0;
-    let mut found: Option<Run> = None;
+    let mut found: Option<FinishedRun> = None;
     run_each(seeds.count(), work, args.jobs, |run| {
         runs += 1;
         if is_detected_by_expected_property(bug, &run) {
@@ -54,13 +54,13 @@ pub(super) fn search(bug: Bug, bugs_args: &BugsArgs, args: &CheckedArgs) -> BugL
     let again = found
         .as_ref()
         .map(|run| format!("{} --profile {}", run.seed, profile.name()));
-    BugLine {
+    BugDetectionResult {
         runs,
         runs_found: usize::from(found.is_some()),
         seeds_to_find: found.is_some().then_some(runs),
         seconds_to_find: found.is_some().then_some(seconds),
         shrunk_ops,
         again,
-        ..BugLine::new(bug, found)
+        ..BugDetectionResult::new(bug, found)
     }
 }

@@ -1,13 +1,13 @@
 //! Rows of the table that the `bugs` command prints. Each row shows whether and how one planted bug was detected.
 
-use crate::cli::checked_args::CheckedArgs;
+use crate::cli::checked_args::ValidatedArgs;
 use gatehouse::planted::Bug;
-use gatehouse_sim::run::Run;
+use gatehouse_sim::run::FinishedRun;
 use serde::Serialize;
 
 /// Result of trying to detect one planted bug. The `bugs` command prints it as a table row or as a JSON line.
 #[derive(Serialize)]
-pub(super) struct BugLine {
+pub(super) struct BugDetectionResult {
     pub(super) bug: &'static str,
     /// Whether the bug caused a violation of one of the properties in `expected`.
     pub(super) found: bool,
@@ -31,11 +31,11 @@ pub(super) struct BugLine {
     pub(super) sentence: Option<String>,
 }
 
-impl BugLine {
+impl BugDetectionResult {
     /// Creates the result for `bug`. `found` is the run that detected the bug, if any. The run counts and timings are
     /// left empty.
-    pub(super) fn new(bug: Bug, found: Option<Run>) -> BugLine {
-        BugLine {
+    pub(super) fn new(bug: Bug, found: Option<FinishedRun>) -> BugDetectionResult {
+        BugDetectionResult {
             bug: bug.slug(),
             found: found.is_some(),
             expected: bug.properties(),
@@ -55,13 +55,13 @@ impl BugLine {
 }
 
 /// Whether `run` violated a property that is expected to detect `bug`. A violation of another property does not count.
-pub(super) fn is_detected_by_expected_property(bug: Bug, run: &Run) -> bool {
+pub(super) fn is_detected_by_expected_property(bug: Bug, run: &FinishedRun) -> bool {
     let property = run.verdict.property.as_deref();
     run.found_bug() && property.is_some_and(|property| bug.properties().contains(&property))
 }
 
 /// Formats the row for text output.
-pub(super) fn format_row(line: &BugLine, args: &CheckedArgs) -> String {
+pub(super) fn format_row(line: &BugDetectionResult, args: &ValidatedArgs) -> String {
     let (Some(scenario), Some(seed), Some(seconds)) =
         (&line.scenario, line.seed, line.seconds_to_find)
     else {

@@ -1,13 +1,13 @@
 //! Searches for a planted bug with the scenarios written for it. All requested seeds are run, to distinguish a bug that
 //! the first seed detects by luck from one that most seeds detect.
 
-use super::row::{BugLine, is_detected_by_expected_property};
+use super::row::{BugDetectionResult, is_detected_by_expected_property};
 use crate::cli::args::SeedArgs;
-use crate::cli::checked_args::CheckedArgs;
+use crate::cli::checked_args::ValidatedArgs;
 use crate::cli::commands::run::seeds;
 use gatehouse::planted::Bug;
 use gatehouse_sim::plan::scenarios::Scenario;
-use gatehouse_sim::run::{Run, RunSpec, run_all};
+use gatehouse_sim::run::{FinishedRun, RunSpec, run_all};
 use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Instant;
@@ -17,8 +17,8 @@ pub(super) fn search(
     bug: Bug,
     scenarios: &[Scenario],
     seed_args: &SeedArgs,
-    args: &CheckedArgs,
-) -> BugLine {
+    args: &ValidatedArgs,
+) -> BugDetectionResult {
     let start = Instant::now();
     let options = args.brief_options(Some(bug));
     let mut work = Vec::new();
@@ -32,7 +32,7 @@ pub(super) fn search(
         }
     }
     let mut detected = Vec::with_capacity(work.len());
-    let mut found: Option<(Run, f64)> = None;
+    let mut found: Option<(FinishedRun, f64)> = None;
     run_all(&work, args.jobs, |run| {
         let is_detected = is_detected_by_expected_property(bug, &run);
         detected.push(is_detected);
@@ -42,13 +42,13 @@ pub(super) fn search(
         ControlFlow::Continue(())
     });
     let (found, seconds) = found.unzip();
-    BugLine {
+    BugDetectionResult {
         seeds_to_find: runs_to_find(&detected),
         runs: detected.len(),
         runs_found: detected.iter().filter(|detected| **detected).count(),
         median_runs_to_find: median_runs_to_find(&detected),
         seconds_to_find: seconds,
-        ..BugLine::new(bug, found)
+        ..BugDetectionResult::new(bug, found)
     }
 }
 
@@ -92,7 +92,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn median_runs_to_find_covers_every_starting_point() {
+    fn median_runs_to_detect_a_bug_is_taken_over_all_starting_runs() {
         assert_eq!(median_runs_to_find(&[true, true, true]), Some(1));
         // The five starting points need 3, 2, 1, 2 and 1 runs.
         assert_eq!(

@@ -1,6 +1,6 @@
 //! Checks histories of other systems that were recorded by Jepsen.
 
-use crate::cli::checked_args::CheckedArgs;
+use crate::cli::checked_args::ValidatedArgs;
 use crate::cli::commands::{CommandError, ExitStatus};
 use crate::cli::options::OutputFormat;
 use crate::cli::output::{json_line, print_explanation};
@@ -12,7 +12,7 @@ use std::path::Path;
 
 /// JSON output line for one checked Jepsen history.
 #[derive(Serialize)]
-struct JepsenCheckLine<'l> {
+struct JepsenVerdictLine<'l> {
     history: &'l str,
     format: &'l str,
     model: &'l str,
@@ -29,7 +29,7 @@ pub(super) fn check(
     file: &Path,
     input: impl Read,
     object: Option<Object>,
-    args: &CheckedArgs,
+    args: &ValidatedArgs,
     out: &mut impl Write,
 ) -> Result<(ExitStatus, VerdictKind), CommandError> {
     let recording = Recording::read(file, input, object)?;
@@ -39,7 +39,7 @@ pub(super) fn check(
     match args.format {
         OutputFormat::Json => json_line(
             out,
-            &JepsenCheckLine {
+            &JepsenVerdictLine {
                 history: &file,
                 format,
                 model,

@@ -5,7 +5,7 @@ mod jepsen;
 mod native;
 
 use super::{CommandError, ExitStatus};
-use crate::cli::checked_args::CheckedArgs;
+use crate::cli::checked_args::ValidatedArgs;
 use crate::cli::options::OutputFormat;
 use files::find_histories;
 use gatehouse_judge::history_file::HistoryError;
@@ -29,7 +29,7 @@ const FORMAT_PREFIX_BYTES: u64 = 1 << 10;
 pub(crate) fn execute(
     paths: &[PathBuf],
     object: Option<Object>,
-    args: &CheckedArgs,
+    args: &ValidatedArgs,
     out: &mut impl Write,
 ) -> Result<ExitStatus, CommandError> {
     let files = find_histories(paths)?;
@@ -69,7 +69,7 @@ fn check_file(
     file: &Path,
     object: Option<Object>,
     is_only_file: bool,
-    args: &CheckedArgs,
+    args: &ValidatedArgs,
     out: &mut impl Write,
 ) -> Result<(ExitStatus, VerdictKind), CommandError> {
     let io_error = |cause| HistoryError::Io {

@@ -1,6 +1,6 @@
 //! Checks histories in Gatehouse's own JSON lines format.
 
-use crate::cli::checked_args::CheckedArgs;
+use crate::cli::checked_args::ValidatedArgs;
 use crate::cli::commands::{CommandError, ExitStatus};
 use crate::cli::options::OutputFormat;
 use crate::cli::output::{json_line, print_explanation};
@@ -17,7 +17,7 @@ use std::path::Path;
 
 /// JSON output line for one checked Gatehouse history.
 #[derive(Serialize)]
-struct CheckLine<'c> {
+struct HistoryVerdictLine<'c> {
     scenario: &'c str,
     seed: u64,
     verdict: VerdictKind,
@@ -65,7 +65,7 @@ pub(super) fn check(
     file: &Path,
     input: impl BufRead,
     is_only_file: bool,
-    args: &CheckedArgs,
+    args: &ValidatedArgs,
     out: &mut impl Write,
 ) -> Result<(ExitStatus, VerdictKind), CommandError> {
     let history = load_history_from(file, input, &unknown_bug)?;
@@ -79,7 +79,7 @@ pub(super) fn check(
     match args.format {
         OutputFormat::Json => json_line(
             out,
-            &CheckLine {
+            &HistoryVerdictLine {
                 scenario: &header.scenario,
                 seed: header.seed,
                 verdict: verdict.kind,

@@ -3,7 +3,8 @@
 use super::version::encode_revision;
 use crate::pb::{authpb, etcdserverpb, leasepb};
 use crate::state::{
-    Image, KvRevision, MemberRecord, MemberRole, Permission, RoleName, UserRecord, merge_role_rows,
+    KvRevision, MemberRecord, MemberRole, Permission, RoleName, StateImage, UserRecord,
+    merge_role_rows,
 };
 use crate::storage::record::conf_state;
 use crate::storage::tables::BACKUP_FORMAT;
@@ -24,7 +25,7 @@ pub(super) const FORMAT_ROW: &str = "format";
 
 /// Builds the buckets of an etcd database from `image`, and returns them by name. The `key` bucket, which holds the key
 /// versions, is not included.
-pub(super) fn buckets(image: Image) -> BTreeMap<&'static str, BucketContents> {
+pub(super) fn buckets(image: StateImage) -> BTreeMap<&'static str, BucketContents> {
     let mut members = BucketContents::new();
     let mut removed = BucketContents::new();
     let mut alarms = BucketContents::new();
@@ -90,7 +91,7 @@ fn named_rows<const N: usize>(rows: [(&str, Vec<u8>); N]) -> BucketContents {
         .collect()
 }
 
-fn meta(image: &Image) -> BucketContents {
+fn meta(image: &StateImage) -> BucketContents {
     let meta = &image.meta;
     let members = conf_state(&image.members);
     let members = json!({

@@ -5,10 +5,10 @@ use super::super::error::BackupError;
 use super::super::status::BackupStatus;
 use super::metadata::{EtcdMetadata, KEY_BUCKET};
 use super::version::KeyBucketRow;
-use crate::bolt::{Cursor, Database, Value};
+use crate::bolt::{BoltDatabase, BoltValue, BucketCursor};
 use crate::storage::record::encode_kv;
 use crate::storage::row_checksum::append_checksum;
-use crate::storage::snapshot::{RawRow, RowTable, SnapshotKey as _};
+use crate::storage::snapshot::{EncodedSnapshotRow, SnapshotRowKey as _, SnapshotRowTable};
 use crate::storage::tables::KV;
 use crc32c::crc32c_append;
 use std::io::{Read, Seek};
@@ -17,17 +17,17 @@ use std::io::{Read, Seek};
 const ROWS_BYTES_SOFT_MAX: usize = 8 << 20;
 
 /// Reader for a backup file in etcd's snapshot format.
-pub(in crate::storage::snapshot::backup) struct EtcdFile<F> {
-    database: Database<F>,
+pub(in crate::storage::snapshot::backup) struct EtcdSnapshotFile<F> {
+    database: BoltDatabase<F>,
     /// Whether the file ends with a checksum, which `open` has verified.
     has_checksum: bool,
     /// The snapshot's contents except for the key versions. They are read on first use.
     metadata: Option<EtcdMetadata>,
     /// Position in the `key` bucket after the key versions that have been returned so far.
-    versions: Option<Cursor>,
+    versions: Option<BucketCursor>,
 }
 
-impl<F: Read + Seek> EtcdFile<F> {
+impl<F: Read + Seek> EtcdSnapshotFile<F> {
     /// Opens `file`, which is `length` bytes long, and verifies its checksum if it has one.
     ///
     /// # Errors
@@ -35,20 +35,20 @@ impl<F: Read + Seek> EtcdFile<F> {
     pub(in crate::storage::snapshot::backup) fn open(
         mut file: F,
         length: u64,
-    ) -> Result<EtcdFile<F>, BackupError> {
+    ) -> Result<EtcdSnapshotFile<F>, BackupError> {
         let remainder = length % BLOCK_BYTES;
         let has_checksum = remainder == CHECKSUM_BYTES;
         let content = length - remainder;
         // Check the file type first, because a checksum error would be misleading for a file of another program.
-        Database::open(&mut file, content)?;
+        BoltDatabase::open(&mut file, content)?;
         if !has_checksum && remainder != 0 {
             return Err(BackupError::Damaged("its end is missing"));
         }
         if has_checksum && !matches(&mut file, length)? {
             return Err(BackupError::Damaged("it does not match its checksum"));
         }
-        Ok(EtcdFile {
-            database: Database::open(file, content)?,
+        Ok(EtcdSnapshotFile {
+            database: BoltDatabase::open(file, content)?,
             has_checksum,
             metadata: None,
             versions: None,
@@ -78,14 +78,14 @@ impl<F: Read + Seek> EtcdFile<F> {
     /// Returns the next batch of rows, converted to the store's format, or `None` after the last one.
     ///
     /// # Errors
-    /// Fails in the same cases as [`EtcdFile::open`].
+    /// Fails in the same cases as [`EtcdSnapshotFile::open`].
     pub(in crate::storage::snapshot::backup) fn rows(
         &mut self,
-    ) -> Result<Option<Vec<RawRow>>, BackupError> {
+    ) -> Result<Option<Vec<EncodedSnapshotRow>>, BackupError> {
         let Some(versions) = &mut self.versions else {
             let metadata = self.metadata()?;
             let (rows, bucket) = (metadata.rows.clone(), metadata.versions.clone());
-            self.versions = Some(Cursor::new(bucket));
+            self.versions = Some(BucketCursor::new(bucket));
             return Ok(Some(rows));
         };
         let metadata = self
@@ -106,8 +106,8 @@ impl<F: Read + Seek> EtcdFile<F> {
             let key = (version_key.at.main, version_key.at.sub);
             let value = append_checksum(KV, &key, encode_kv(&version));
             bytes += value.len();
-            rows.push(RawRow {
-                table: RowTable::Kv,
+            rows.push(EncodedSnapshotRow {
+                table: SnapshotRowTable::Kv,
                 key: <(i64, i64)>::pack(&key),
                 value: value.into(),
             });
@@ -118,7 +118,7 @@ impl<F: Read + Seek> EtcdFile<F> {
     /// Returns the same summary as `etcdctl snapshot status`.
     ///
     /// # Errors
-    /// Fails in the same cases as [`EtcdFile::open`].
+    /// Fails in the same cases as [`EtcdSnapshotFile::open`].
     pub(in crate::storage::snapshot::backup) fn status(
         mut self,
     ) -> Result<BackupStatus, BackupError> {
@@ -126,11 +126,11 @@ impl<F: Read + Seek> EtcdFile<F> {
         let (mut revision, mut total_keys) = (0, 0);
         for (name, bucket) in self.database.buckets()? {
             hash = crc32c_append(hash, &name);
-            let mut rows = Cursor::new(bucket);
+            let mut rows = BucketCursor::new(bucket);
             while let Some(row) = rows.next(&mut self.database)? {
                 total_keys += 1;
                 hash = crc32c_append(hash, &row.key);
-                if let Value::Bytes(value) = &row.value {
+                if let BoltValue::Bytes(value) = &row.value {
                     hash = crc32c_append(hash, value);
                 }
                 if name == KEY_BUCKET {

@@ -3,7 +3,7 @@
 
 use super::super::error::BackupError;
 use super::version::{EtcdVersionKey, KeyBucketRow};
-use crate::bolt::{Bucket, Cursor, Database, Value};
+use crate::bolt::{BoltDatabase, BoltValue, BucketCursor, BucketLocation};
 use crate::state::KvRevision;
 use crate::storage::load::RevisionSequence;
 use bytes::Bytes;
@@ -30,16 +30,16 @@ impl KeyHistory {
     /// # Errors
     /// Returns [`BackupError::Damaged`] if a version is unreadable or missing.
     pub(super) fn read<F: Read + Seek>(
-        database: &mut Database<F>,
-        versions: Bucket,
+        database: &mut BoltDatabase<F>,
+        versions: BucketLocation,
         mut compacted: i64,
     ) -> Result<KeyHistory, BackupError> {
         let mut revisions = RevisionSequence::after(compacted);
         let (mut last, mut newer) = (BTreeMap::new(), BTreeMap::new());
         let mut digest = Xxh3::new();
-        let mut cursor = Cursor::new(versions);
+        let mut cursor = BucketCursor::new(versions);
         while let Some(row) = cursor.next(database)? {
-            if let Value::Bytes(value) = &row.value {
+            if let BoltValue::Bytes(value) = &row.value {
                 digest.update(&row.key);
                 digest.update(value);
             }

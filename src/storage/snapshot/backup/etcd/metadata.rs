@@ -5,13 +5,15 @@ use super::super::error::BackupError;
 use super::contents::{FORMAT_ROW, GATEHOUSE_BUCKET};
 use super::history::KeyHistory;
 use super::rows::LoadedBucket;
-use crate::bolt::{Bucket, Database};
+use crate::bolt::{BoltDatabase, BucketLocation};
 use crate::pb::{authpb, etcdserverpb, leasepb};
-use crate::state::{LeaseRecord, Meta, PasswordHash, Permission, RoleName, UserRecord, role_row};
+use crate::state::{
+    LeaseRecord, PasswordHash, Permission, RoleName, StateMeta, UserRecord, role_row,
+};
 use crate::storage::record::{encode_lease, encode_meta, encode_role, encode_user};
 use crate::storage::row_checksum::append_checksum;
 use crate::storage::snapshot::part::checksum;
-use crate::storage::snapshot::{RawRow, RowTable, SnapshotKey as _};
+use crate::storage::snapshot::{EncodedSnapshotRow, SnapshotRowKey as _, SnapshotRowTable};
 use crate::storage::tables::{BACKUP_FORMAT, LEASES, META, ROLES, STATE_KEY, USERS};
 use crate::wire::permission_from_pb;
 use bytes::Bytes;
@@ -31,9 +33,9 @@ const NEWEST_ETCD_VERSION: [u32; 2] = [3, 6];
 /// The contents of an etcd snapshot, except for the key versions themselves.
 pub(super) struct EtcdMetadata {
     /// Rows for the state machine's metadata and for the users, roles and leases, converted to the store's format.
-    pub(super) rows: Vec<RawRow>,
+    pub(super) rows: Vec<EncodedSnapshotRow>,
     /// The bucket that holds the key versions.
-    pub(super) versions: Bucket,
+    pub(super) versions: BucketLocation,
     /// The snapshot's revision range, which determines the key versions that are restored.
     pub(super) history: KeyHistory,
     /// Warnings about data that is not restored, one sentence each.
@@ -46,9 +48,10 @@ impl EtcdMetadata {
     /// # Errors
     /// Returns [`BackupError::Etcd`] for a snapshot of a newer etcd, and [`BackupError::Damaged`] for invalid contents.
     pub(super) fn read<F: Read + Seek>(
-        database: &mut Database<F>,
+        database: &mut BoltDatabase<F>,
     ) -> Result<EtcdMetadata, BackupError> {
-        let mut buckets: BTreeMap<Bytes, Bucket> = database.buckets()?.into_iter().collect();
+        let mut buckets: BTreeMap<Bytes, BucketLocation> =
+            database.buckets()?.into_iter().collect();
         let mut take = |name: &str| match buckets.remove(name.as_bytes()) {
             Some(bucket) => LoadedBucket::read(database, bucket),
             None => Ok(LoadedBucket::default()),
@@ -72,7 +75,7 @@ impl EtcdMetadata {
             .number("scheduledCompactRev")?
             .max(meta.number("finishedCompactRev")?);
         let history = KeyHistory::read(database, versions.clone(), compacted.unwrap_or(-1))?;
-        let meta = Meta {
+        let meta = StateMeta {
             applied_index: meta.positive_number("consistent_index")?,
             // etcd 3.4 does not store the term.
             applied_term: meta.positive_number("term")?,
@@ -80,7 +83,7 @@ impl EtcdMetadata {
             compact_revision: history.compacted,
             auth_enabled: auth.get("authEnabled").is_some_and(|on| *on == [1][..]),
             auth_revision: auth.positive_number("authRevision")?,
-            ..Meta::default()
+            ..StateMeta::default()
         };
         let mut rows = vec![state_row(&meta)];
         for (name, user) in &users.0 {
@@ -94,7 +97,7 @@ impl EtcdMetadata {
         }
         // Members compare their digests, which must differ if they were restored from different files.
         let digest = checksum(history.digest, &rows);
-        rows[0] = state_row(&Meta { digest, ..meta });
+        rows[0] = state_row(&StateMeta { digest, ..meta });
         let others = buckets.into_keys();
         let others = others.filter(|name| !IGNORED_BUCKETS.iter().any(|known| name == *known));
         let others = others.map(|name| {
@@ -147,15 +150,19 @@ fn text(name: &Bytes) -> Result<&str, BackupError> {
     text.map_err(|_| BackupError::Damaged("the name of a user or role is not valid UTF-8"))
 }
 
-fn state_row(meta: &Meta) -> RawRow {
-    RawRow {
-        table: RowTable::State,
+fn state_row(meta: &StateMeta) -> EncodedSnapshotRow {
+    EncodedSnapshotRow {
+        table: SnapshotRowTable::State,
         key: Bytes::from_static(STATE_KEY.as_bytes()),
         value: append_checksum(META, &STATE_KEY, encode_meta(meta)).into(),
     }
 }
 
-fn user_row(name: &Bytes, row: &Bytes, auth_revision: u64) -> Result<RawRow, BackupError> {
+fn user_row(
+    name: &Bytes,
+    row: &Bytes,
+    auth_revision: u64,
+) -> Result<EncodedSnapshotRow, BackupError> {
     let name = text(name)?;
     let user: authpb::User = decode(row)?;
     let user = UserRecord {
@@ -165,26 +172,30 @@ fn user_row(name: &Bytes, row: &Bytes, auth_revision: u64) -> Result<RawRow, Bac
         created_revision: auth_revision,
         password_revision: auth_revision,
     };
-    Ok(RawRow {
-        table: RowTable::Users,
+    Ok(EncodedSnapshotRow {
+        table: SnapshotRowTable::Users,
         key: <&str>::pack(&name),
         value: append_checksum(USERS, &name, encode_user(&user)).into(),
     })
 }
 
-fn role_row_of(name: &Bytes, row: &Bytes) -> Result<RawRow, BackupError> {
+fn role_row_of(name: &Bytes, row: &Bytes) -> Result<EncodedSnapshotRow, BackupError> {
     let name = role_row(&text(name)?.into());
     let role: authpb::Role = decode(row)?;
     let permissions = role.key_permission.into_iter().map(permission_from_pb);
     let permissions: Vec<Permission> = permissions.collect();
-    Ok(RawRow {
-        table: RowTable::Roles,
+    Ok(EncodedSnapshotRow {
+        table: SnapshotRowTable::Roles,
         key: <&str>::pack(&name.as_str()),
         value: append_checksum(ROLES, &name.as_str(), encode_role(&permissions)).into(),
     })
 }
 
-fn lease_row(id: &Bytes, row: &Bytes, applied_index: u64) -> Result<RawRow, BackupError> {
+fn lease_row(
+    id: &Bytes,
+    row: &Bytes,
+    applied_index: u64,
+) -> Result<EncodedSnapshotRow, BackupError> {
     let lease: leasepb::Lease = decode(row)?;
     if *id != lease.id.to_be_bytes()[..] {
         return Err(BackupError::Damaged(
@@ -196,8 +207,8 @@ fn lease_row(id: &Bytes, row: &Bytes, applied_index: u64) -> Result<RawRow, Back
         remaining_ttl: lease.remaining_ttl,
         renewed_index: applied_index,
     };
-    Ok(RawRow {
-        table: RowTable::Leases,
+    Ok(EncodedSnapshotRow {
+        table: SnapshotRowTable::Leases,
         key: i64::pack(&lease.id),
         value: append_checksum(LEASES, &lease.id, encode_lease(&record)).into(),
     })

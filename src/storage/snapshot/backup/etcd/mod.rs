@@ -10,5 +10,5 @@ mod rows;
 mod stream;
 mod version;
 
-pub(super) use file::EtcdFile;
-pub use stream::Backup;
+pub(super) use file::EtcdSnapshotFile;
+pub use stream::BackupStream;

@@ -1,7 +1,7 @@
 //! Loads a small bbolt bucket into memory.
 
 use super::super::error::BackupError;
-use crate::bolt::{Bucket, Cursor, Database, Value};
+use crate::bolt::{BoltDatabase, BoltValue, BucketCursor, BucketLocation};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::io::{Read, Seek};
@@ -16,13 +16,13 @@ pub(super) struct LoadedBucket(pub(super) BTreeMap<Bytes, Bytes>);
 
 impl LoadedBucket {
     pub(super) fn read<F: Read + Seek>(
-        database: &mut Database<F>,
-        bucket: Bucket,
+        database: &mut BoltDatabase<F>,
+        bucket: BucketLocation,
     ) -> Result<LoadedBucket, BackupError> {
         let mut rows = BTreeMap::new();
-        let mut cursor = Cursor::new(bucket);
+        let mut cursor = BucketCursor::new(bucket);
         while let Some(row) = cursor.next(database)? {
-            let Value::Bytes(value) = row.value else {
+            let BoltValue::Bytes(value) = row.value else {
                 let what = "a nested bucket appears where a value is expected";
                 return Err(BackupError::Damaged(what));
             };

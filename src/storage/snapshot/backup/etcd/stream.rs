@@ -10,7 +10,9 @@ use crate::state::KvRevision;
 use crate::storage::StorageError;
 use crate::storage::record::decode_kv;
 use crate::storage::row_checksum::verify_checksum;
-use crate::storage::snapshot::{RowTable, Snapshot, SnapshotCursor, SnapshotKey as _};
+use crate::storage::snapshot::{
+    SnapshotCursor, SnapshotRowKey as _, SnapshotRowTable, StoreSnapshot,
+};
 use crate::storage::tables::KV;
 use bytes::Bytes;
 use sha2::{Digest as _, Sha256};
@@ -25,7 +27,7 @@ const PAGE_BYTES: u64 = 4096;
 const ROWS_BYTES_SOFT_MAX: usize = if cfg!(simulated) { 1 << 10 } else { 1 << 20 };
 
 /// A backup in etcd's snapshot format, generated chunk by chunk while it is sent to a client.
-pub struct Backup {
+pub struct BackupStream {
     source: BackupSource,
     /// The two bbolt meta pages at the start of the file, or `None` once they have been sent.
     meta_pages: Option<Vec<u8>>,
@@ -37,19 +39,19 @@ pub struct Backup {
 
 /// The data from which a backup is generated.
 struct BackupSource {
-    snapshot: Snapshot,
+    snapshot: StoreSnapshot,
     /// Contents of all buckets except the `key` bucket, whose key versions are streamed from `snapshot`.
     other_buckets: BTreeMap<&'static str, BucketContents>,
 }
 
-impl Backup {
+impl BackupStream {
     /// Prepares a backup of `snapshot`. This scans all rows once to compute the page layout. The layout is needed in
     /// advance, because bbolt's meta pages at the start of the file point to the root page, and because the client is
     /// told the total size first.
     ///
     /// # Errors
     /// Returns an error if the store cannot be read. The member then stops.
-    pub(crate) fn new(snapshot: Snapshot) -> io::Result<Backup> {
+    pub(crate) fn new(snapshot: StoreSnapshot) -> io::Result<BackupStream> {
         let image = snapshot.without_versions();
         let others = buckets(image.map_err(|failure| report_failure(&snapshot, failure))?);
         let source = BackupSource {
@@ -67,7 +69,7 @@ impl Backup {
             counted.pages.take();
         };
         let count = counted.pages.count();
-        Ok(Backup {
+        Ok(BackupStream {
             source,
             meta_pages: Some(PageWriter::first_two(PAGE_BYTES, root, count)),
             writer: BackupWriter::default(),
@@ -139,7 +141,10 @@ impl BackupWriter {
             false => source.snapshot.rows(&self.cursor, ROWS_BYTES_SOFT_MAX),
         };
         let (rows, next) = read.map_err(|failure| report_failure(&source.snapshot, failure))?;
-        for stored in rows.iter().take_while(|row| row.table == RowTable::Kv) {
+        for stored in rows
+            .iter()
+            .take_while(|row| row.table == SnapshotRowTable::Kv)
+        {
             let (key, value) = to_etcd_row(&stored.key, &stored.value)
                 .map_err(|failure| report_failure(&source.snapshot, failure))?;
             self.versions.row(&key, &value, &mut self.pages);
@@ -173,7 +178,7 @@ fn to_etcd_row(key: &[u8], stored: &[u8]) -> Result<(Vec<u8>, Vec<u8>), StorageE
 }
 
 /// Reports `failure` so that the member stops before it serves corrupt data, and converts it to an I/O error.
-fn report_failure(snapshot: &Snapshot, failure: StorageError) -> io::Error {
+fn report_failure(snapshot: &StoreSnapshot, failure: StorageError) -> io::Error {
     let error = io::Error::other(failure.to_string());
     snapshot.health.report(failure);
     error

@@ -3,7 +3,7 @@
 
 use super::super::error::BackupError;
 use super::rows::NUMBER_MAX;
-use crate::bolt::{Row, Value};
+use crate::bolt::{BoltRow, BoltValue};
 use crate::pb::mvccpb;
 use crate::state::{KvRecord, KvRevision};
 use bytes::Bytes;
@@ -22,11 +22,11 @@ impl KeyBucketRow {
     ///
     /// # Errors
     /// Returns [`BackupError::Damaged`] for a row that etcd would never write.
-    pub(super) fn read(row: Row) -> Result<KeyBucketRow, BackupError> {
+    pub(super) fn read(row: BoltRow) -> Result<KeyBucketRow, BackupError> {
         const INVALID_VERSION: BackupError =
             BackupError::Damaged("a key version cannot be decoded");
         let version_key = EtcdVersionKey::parse(&row.key).ok_or(INVALID_VERSION)?;
-        let Value::Bytes(value) = row.value else {
+        let BoltValue::Bytes(value) = row.value else {
             return Err(INVALID_VERSION);
         };
         if value.is_empty() && !version_key.tombstone {
@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn malformed_revision_keys_are_rejected() {
+    fn malformed_row_keys_in_etcd_key_bucket_are_rejected() {
         let key = b"\0\0\0\0\0\0\0\x07_\0\0\0\0\0\0\0\x01";
         let at = KvRevision { main: 7, sub: 1 };
         let tombstone = [&key[..], b"t"].concat();

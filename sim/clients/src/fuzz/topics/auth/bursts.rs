@@ -5,7 +5,7 @@
 use crate::fuzz::initial_state::{KEYS, ORDINARY_USERS};
 use crate::fuzz::ops::{login_as, plain_put, serializable_get};
 use crate::fuzz::steps::{after_pause, new_client, repeated, set_delay_if_absent};
-use crate::plan::{Client, Cluster, DelayWindow, MemberSelector, Span};
+use crate::plan::{ClientSpec, ClusterSpec, DelayWindow, MemberSelector, RandomRange};
 use crate::rng::Rng;
 use gatehouse_judge::record::Op;
 
@@ -18,9 +18,9 @@ const PAUSE_MS_MAX: u64 = 20;
 /// For some seeds, adds clients that repeatedly call one member at the same time. They go at the end of the list, so
 /// that the other clients keep their numbers.
 pub(in crate::fuzz) fn add_broad(
-    clients: &mut Vec<Client>,
+    clients: &mut Vec<ClientSpec>,
     windows: &mut Vec<DelayWindow>,
-    cluster: &Cluster,
+    cluster: &ClusterSpec,
     rng: &mut Rng,
 ) {
     if !rng.chance(SEED_SHARE) {
@@ -37,24 +37,29 @@ pub(in crate::fuzz) fn add_broad(
         };
         clients.push(burst_client(number, member, start_ms, op, rng));
     }
-    set_delay_if_absent(windows, WINDOW, Some(member), Span { low: 1, high: 10 });
+    set_delay_if_absent(
+        windows,
+        DELAY_WINDOW,
+        Some(member),
+        RandomRange { low: 1, high: 10 },
+    );
 }
 
 /// Name of the point in the server at which a delay is injected: after a read's permission check, and before its keys
 /// are read.
-const WINDOW: &str = "check-to-read";
+const DELAY_WINDOW: &str = "check-to-read";
 
-fn burst_client(number: u64, member: u64, start_ms: u64, op: Op, rng: &mut Rng) -> Client {
+fn burst_client(number: u64, member: u64, start_ms: u64, op: Op, rng: &mut Rng) -> ClientSpec {
     let mut steps = Vec::new();
     let anonymous = rng.chance(0.2);
-    let mut first = Span {
+    let mut first = RandomRange {
         low: start_ms,
         high: start_ms + PAUSE_MS_MAX,
     };
     if !anonymous {
         let user = rng.one_of(&ORDINARY_USERS);
         steps.push(after_pause(first, login_as(user)));
-        first = Span::default();
+        first = RandomRange::default();
     }
     steps.push(after_pause(first, op.clone()));
     steps.push(repeated(op, rng.between(5, 20), PAUSE_MS_MAX));

@@ -5,7 +5,7 @@
 use crate::fuzz::initial_state::ALICES_ROLE;
 use crate::fuzz::ops::{add_user, grant_role, plain_put, revoke_role};
 use crate::fuzz::steps::{after, login_step, new_client, repeated, set_delay};
-use crate::plan::{Client, Cluster, DelayWindow, MemberSelector, Span, Step};
+use crate::plan::{ClientSpec, ClusterSpec, DelayWindow, MemberSelector, PlanStep, RandomRange};
 use crate::rng::Rng;
 use gatehouse_judge::record::Op;
 
@@ -14,7 +14,7 @@ const SEED_SHARE: f64 = 0.05;
 
 /// Name of the point in the server at which the calls are delayed: after the member has looked up their token, and
 /// before it proposes them.
-const WINDOW: &str = "token-resolved-to-proposed";
+const DELAY_WINDOW: &str = "token-resolved-to-proposed";
 
 /// Label of a delayed step. `root` makes its auth change once the step with this label has been sent.
 const SENT_LABEL: &str = "in-flight";
@@ -22,9 +22,9 @@ const SENT_LABEL: &str = "in-flight";
 /// For some seeds, adds clients whose calls a member delays before proposing them, and a `root` client that revokes
 /// their access during the delay.
 pub(in crate::fuzz) fn add_broad(
-    clients: &mut Vec<Client>,
+    clients: &mut Vec<ClientSpec>,
     windows: &mut Vec<DelayWindow>,
-    cluster: &Cluster,
+    cluster: &ClusterSpec,
     rng: &mut Rng,
 ) {
     if !rng.chance(SEED_SHARE) {
@@ -34,17 +34,21 @@ pub(in crate::fuzz) fn add_broad(
     // `root` uses a member without the delay, if the cluster has more than one.
     let other = member % cluster.members + 1;
     let (delayed_clients, changes, ms) = if rng.chance(0.5) {
-        (writers(rng), revocation(), Span { low: 60, high: 150 })
+        (
+            writers(rng),
+            revocation(),
+            RandomRange { low: 60, high: 150 },
+        )
     } else {
-        let ms = Span {
+        let ms = RandomRange {
             low: 400,
             high: 500,
         };
         (vec![admin()], recreate_admin(), ms)
     };
-    set_delay(windows, WINDOW, Some(member), ms);
+    set_delay(windows, DELAY_WINDOW, Some(member), ms);
     for (name, copies, steps) in delayed_clients {
-        clients.push(Client {
+        clients.push(ClientSpec {
             copies,
             ..new_client(name, MemberSelector::One(member), steps)
         });
@@ -53,7 +57,7 @@ pub(in crate::fuzz) fn add_broad(
 }
 
 /// A client whose calls are delayed: its name, the number of instances to run, and its steps.
-type DelayedClient = (&'static str, Option<u64>, Vec<Step>);
+type DelayedClient = (&'static str, Option<u64>, Vec<PlanStep>);
 
 /// Returns many clients that write as `alice` almost without pause. One more client makes a single write with the label
 /// `SENT_LABEL`, which signals that the writes have begun.
@@ -72,7 +76,7 @@ fn writers(rng: &mut Rng) -> Vec<DelayedClient> {
     ]
 }
 
-fn revocation() -> Vec<Step> {
+fn revocation() -> Vec<PlanStep> {
     let (user, role) = ("alice", ALICES_ROLE);
     vec![
         login_step("root"),
@@ -90,18 +94,18 @@ fn admin() -> DelayedClient {
 }
 
 /// Returns steps that delete the admin `boss` and create a new user with the same name.
-fn recreate_admin() -> Vec<Step> {
+fn recreate_admin() -> Vec<PlanStep> {
     let user = "boss";
     vec![
         login_step("root"),
         step_after_send(Op::UserDelete { user: user.into() }),
-        Step::plain(add_user(user)),
+        PlanStep::plain(add_user(user)),
         after(0, 300, grant_role(user, "root")),
     ]
 }
 
 /// Returns a step that sends `op` shortly after the step with the label `SENT_LABEL` has been sent.
-fn step_after_send(op: Op) -> Step {
+fn step_after_send(op: Op) -> PlanStep {
     let mut step = after(0, 40, op);
     step.when.wait_for_start = Some(SENT_LABEL.to_owned());
     step

@@ -8,7 +8,7 @@ use crate::fuzz::ops::{
     add_user, grant_permission, grant_role, login_as, plain_txn, serializable_get,
 };
 use crate::fuzz::steps::{ANY_MEMBER, after_pause, insert_before_auth_enable, new_client};
-use crate::plan::{Client, Span, Step};
+use crate::plan::{ClientSpec, PlanStep, RandomRange};
 use crate::rng::Rng;
 use gatehouse_judge::record::{GrantKind, Op};
 
@@ -35,11 +35,15 @@ const SHARED_LEASE: i64 = 22;
 const TTL_S: i64 = 3_600;
 
 /// Pause between the client's calls, in milliseconds.
-const PAUSE: Span = Span { low: 0, high: 300 };
+const PAUSE: RandomRange = RandomRange { low: 0, high: 300 };
 
 /// For some seeds, adds the client that tests the permissions needed by request options, and the set-up steps that
 /// create its user and leases.
-pub(in crate::fuzz) fn add_broad(setup: &mut Vec<Step>, clients: &mut Vec<Client>, rng: &mut Rng) {
+pub(in crate::fuzz) fn add_broad(
+    setup: &mut Vec<PlanStep>,
+    clients: &mut Vec<ClientSpec>,
+    rng: &mut Rng,
+) {
     if !rng.chance(SEED_SHARE) {
         return;
     }
@@ -51,7 +55,7 @@ pub(in crate::fuzz) fn add_broad(setup: &mut Vec<Step>, clients: &mut Vec<Client
         let op = generate_call(number, rng);
         steps.push(after_pause(PAUSE, op));
     }
-    clients.push(Client {
+    clients.push(ClientSpec {
         retry: rng.chance(0.5),
         ..new_client(USER, ANY_MEMBER, steps)
     });

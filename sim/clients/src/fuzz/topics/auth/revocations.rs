@@ -7,7 +7,7 @@ use crate::fuzz::ops::{
     grant_role, login_as, password, plain_put, plain_txn, revoke_role, serializable_get,
 };
 use crate::fuzz::steps::{ANY_MEMBER, after, new_client, set_delay_if_absent};
-use crate::plan::{Client, DelayWindow, Span, Step};
+use crate::plan::{ClientSpec, DelayWindow, PlanStep, RandomRange};
 use crate::rng::Rng;
 use gatehouse_judge::record::Op;
 
@@ -19,8 +19,8 @@ const KEYS: [&str; 3] = ["a", "a1", "b"];
 
 /// Names of the points in the server at which a call can be delayed, so that the revocation of the caller's access
 /// overtakes it.
-const WINDOWS: [&str; 2] = ["password-checked-to-proposed", "check-to-read"];
-/// Possible upper bounds on the delay that is injected at the points in `WINDOWS`, in milliseconds.
+const DELAY_WINDOWS: [&str; 2] = ["password-checked-to-proposed", "check-to-read"];
+/// Possible upper bounds on the delay that is injected at the points in `DELAY_WINDOWS`, in milliseconds.
 const DELAY_MS_MAX: [u64; 3] = [30, 150, 400];
 
 /// The call that alice has in flight when her access is revoked.
@@ -34,7 +34,7 @@ enum RacingCall {
 /// For some seeds, adds a client for `alice` and an admin client that revokes her access. They go at the end of the
 /// list, so that the other clients keep their numbers.
 pub(in crate::fuzz) fn add_broad(
-    clients: &mut Vec<Client>,
+    clients: &mut Vec<ClientSpec>,
     windows: &mut Vec<DelayWindow>,
     rng: &mut Rng,
 ) {
@@ -53,15 +53,15 @@ pub(in crate::fuzz) fn add_broad(
         race(kind, round, (&mut racer, &mut rival), rng);
     }
     clients.push(new_client("racer", ANY_MEMBER, racer));
-    clients.push(Client {
+    clients.push(ClientSpec {
         retry: true,
         ..new_client("rival", ANY_MEMBER, rival)
     });
-    let ms = Span {
+    let ms = RandomRange {
         low: 0,
         high: rng.one_of(&DELAY_MS_MAX),
     };
-    for name in WINDOWS {
+    for name in DELAY_WINDOWS {
         set_delay_if_absent(windows, name, None, ms);
     }
 }
@@ -71,7 +71,7 @@ pub(in crate::fuzz) fn add_broad(
 fn race(
     kind: RacingCall,
     round: u64,
-    (racer, rival): (&mut Vec<Step>, &mut Vec<Step>),
+    (racer, rival): (&mut Vec<PlanStep>, &mut Vec<PlanStep>),
     rng: &mut Rng,
 ) {
     let key = rng.one_of(&KEYS);
@@ -115,6 +115,6 @@ fn change_password(number: u64) -> Op {
     }
 }
 
-fn put(key: &str, value: &str) -> Step {
-    Step::plain(plain_put(key, value))
+fn put(key: &str, value: &str) -> PlanStep {
+    PlanStep::plain(plain_put(key, value))
 }

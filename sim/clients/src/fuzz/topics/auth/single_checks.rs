@@ -8,7 +8,7 @@
 use crate::fuzz::initial_state::ALICES_ROLE;
 use crate::fuzz::ops::{grant_permission, login_as, plain_txn, revoke_role, serializable_get};
 use crate::fuzz::steps::{ANY_MEMBER, after, insert_before_auth_enable, new_client, repeated};
-use crate::plan::{Client, Step};
+use crate::plan::{ClientSpec, PlanStep};
 use crate::rng::Rng;
 use gatehouse_judge::record::{Compare, GrantKind, Op, Operand};
 
@@ -31,7 +31,11 @@ enum DecidingCheck {
 
 /// For some seeds, adds a client whose calls depend on exactly one auth check, and the set-up steps that the client
 /// needs.
-pub(in crate::fuzz) fn add_broad(setup: &mut Vec<Step>, clients: &mut Vec<Client>, rng: &mut Rng) {
+pub(in crate::fuzz) fn add_broad(
+    setup: &mut Vec<PlanStep>,
+    clients: &mut Vec<ClientSpec>,
+    rng: &mut Rng,
+) {
     if !rng.chance(SEED_SHARE) {
         return;
     }
@@ -83,8 +87,8 @@ fn attempts_to_remove_root() -> Vec<Op> {
     vec![revoke_role("root", "root"), delete]
 }
 
-fn auth_stays_enabled(setup: &[Step], clients: &[Client]) -> bool {
-    let is = |wanted: Op| move |step: &Step| step.op == wanted;
+fn auth_stays_enabled(setup: &[PlanStep], clients: &[ClientSpec]) -> bool {
+    let is = |wanted: Op| move |step: &PlanStep| step.op == wanted;
     let mut steps = clients.iter().flat_map(|client| &client.steps);
     setup.iter().any(is(Op::AuthEnable {})) && !steps.any(is(Op::AuthDisable {}))
 }

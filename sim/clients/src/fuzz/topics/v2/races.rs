@@ -6,8 +6,8 @@ use super::workload::{
 };
 use crate::fuzz::steps::{LEADER, new_client, set_delay};
 use crate::plan::{
-    Client, DelayWindow, Direction, Fault, FaultKind, FaultTime, MemberRole, MemberSelector, Span,
-    Step,
+    ClientSpec, DelayWindow, Fault, FaultKind, FaultTime, LinkDirection, MemberRole,
+    MemberSelector, PlanStep, RandomRange,
 };
 use crate::rng::Rng;
 use gatehouse_judge::record::V2Ask;
@@ -33,8 +33,8 @@ enum V2Race {
 /// Adds a race between a v2 request and a permission change to a plan. Holds the parts of the plan that the race
 /// extends.
 pub(in crate::fuzz) struct V2RaceBuilder<'p> {
-    pub(in crate::fuzz) setup: &'p mut Vec<Step>,
-    pub(in crate::fuzz) clients: &'p mut Vec<Client>,
+    pub(in crate::fuzz) setup: &'p mut Vec<PlanStep>,
+    pub(in crate::fuzz) clients: &'p mut Vec<ClientSpec>,
     pub(in crate::fuzz) faults: &'p mut Vec<Fault>,
     pub(in crate::fuzz) windows: &'p mut Vec<DelayWindow>,
     /// Number of members in the cluster.
@@ -144,7 +144,7 @@ impl V2RaceBuilder<'_> {
             },
         );
         revoke.when.wait_for_start = Some("asked".to_owned());
-        revoke.when.after_ms = Some(Span { low: 5, high: 60 });
+        revoke.when.after_ms = Some(RandomRange { low: 5, high: 60 });
         let grant = step_as("root", 1, V2Ask::Allow { role, pattern });
         self.client("taker", self.second_member(), vec![revoke, grant]);
     }
@@ -166,7 +166,7 @@ impl V2RaceBuilder<'_> {
         let pattern = KEY.into();
         let mut revoke = step_as("root", 1, V2Ask::Forbid { role, pattern });
         revoke.when.wait_for_start = Some("given".to_owned());
-        revoke.when.after_ms = Some(Span { low: 0, high: 200 });
+        revoke.when.after_ms = Some(RandomRange { low: 0, high: 200 });
         revoke.when.label = Some("taken".to_owned());
         self.client("taker", self.second_member(), vec![revoke]);
         let mut attempt = step_as("dave", 1, get(true));
@@ -194,7 +194,7 @@ impl V2RaceBuilder<'_> {
         MemberSelector::One(self.members.min(2))
     }
 
-    fn client(&mut self, name: &str, member: MemberSelector, steps: Vec<Step>) {
+    fn client(&mut self, name: &str, member: MemberSelector, steps: Vec<PlanStep>) {
         self.clients.push(new_client(name, member, steps));
     }
 
@@ -206,11 +206,11 @@ impl V2RaceBuilder<'_> {
         self.faults.push(Fault {
             kind: FaultKind::CutOff {
                 member: named(MemberRole::LastFollower),
-                direction: Direction::default(),
+                direction: LinkDirection::default(),
             },
             when: FaultTime {
                 wait_for_start: Some(label.to_owned()),
-                for_ms: Some(Span {
+                for_ms: Some(RandomRange {
                     low: 1_000,
                     high: 1_000 + rng.between(0, 2_500),
                 }),
@@ -226,7 +226,7 @@ impl V2RaceBuilder<'_> {
             self.windows,
             name,
             Some(1),
-            Span {
+            RandomRange {
                 low: 300,
                 high: 900,
             },
@@ -234,9 +234,9 @@ impl V2RaceBuilder<'_> {
     }
 }
 
-fn with_random_pause(mut step: Step, rng: &mut Rng) -> Step {
+fn with_random_pause(mut step: PlanStep, rng: &mut Rng) -> PlanStep {
     let high = rng.one_of(&[50, 400, 1_500]);
-    step.when.after_ms = Some(Span { low: 0, high });
+    step.when.after_ms = Some(RandomRange { low: 0, high });
     step.when.timeout_ms = Some(7_000);
     step
 }

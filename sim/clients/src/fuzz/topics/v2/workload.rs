@@ -3,7 +3,7 @@
 
 use crate::fuzz::ops::password;
 use crate::fuzz::steps::new_client;
-use crate::plan::{Client, MemberRole, MemberSelector, Span, Step};
+use crate::plan::{ClientSpec, MemberRole, MemberSelector, PlanStep, RandomRange};
 use crate::rng::Rng;
 use gatehouse_judge::record::{Op, V2Ask};
 use gatehouse_judge::text::Text;
@@ -26,8 +26,8 @@ const PAUSES_MS: [u64; 3] = [20, 150, 800];
 pub(in crate::fuzz) fn workload(
     value_counter: &mut u64,
     rng: &mut Rng,
-) -> (Vec<Step>, Vec<Client>, bool) {
-    let mut setup: Vec<Step> = KEYS
+) -> (Vec<PlanStep>, Vec<ClientSpec>, bool) {
+    let mut setup: Vec<PlanStep> = KEYS
         .iter()
         .map(|key| anonymous_step(put(key, value_counter)))
         .collect();
@@ -91,10 +91,10 @@ pub(in crate::fuzz) fn workload(
     (setup, clients, on_from_start)
 }
 
-fn client(name: &str, mut steps: Vec<Step>, rng: &mut Rng) -> Client {
+fn client(name: &str, mut steps: Vec<PlanStep>, rng: &mut Rng) -> ClientSpec {
     let high = rng.one_of(&PAUSES_MS);
     for step in &mut steps {
-        step.when.after_ms = Some(Span { low: 0, high });
+        step.when.after_ms = Some(RandomRange { low: 0, high });
         // Long enough to outlast some faults.
         step.when.timeout_ms = Some(rng.one_of(&[500, 3_000]));
     }
@@ -164,16 +164,16 @@ pub(super) fn password_id(user: &str, number: u64) -> Text {
     password(user, number).into()
 }
 
-pub(super) fn anonymous_step(request: V2Ask) -> Step {
-    Step::plain(Op::V2 {
+pub(super) fn anonymous_step(request: V2Ask) -> PlanStep {
+    PlanStep::plain(Op::V2 {
         user: "".into(),
         password: "".into(),
         ask: request,
     })
 }
 
-pub(super) fn step_as(user: &str, number: u64, request: V2Ask) -> Step {
-    Step::plain(Op::V2 {
+pub(super) fn step_as(user: &str, number: u64, request: V2Ask) -> PlanStep {
+    PlanStep::plain(Op::V2 {
         user: user.into(),
         password: password_id(user, number),
         ask: request,

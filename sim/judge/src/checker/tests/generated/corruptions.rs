@@ -33,7 +33,7 @@ fn entries(history: &History, choose: fn(&Applied) -> bool) -> Vec<u64> {
 }
 
 #[test]
-fn flipped_decision_is_rejected() {
+fn history_with_an_accept_or_reject_result_flipped_is_rejected() {
     for seed in 0..RUNS {
         let mut random = Rng(seed);
         let mut history = generate(seed);
@@ -59,7 +59,7 @@ fn flipped_decision_is_rejected() {
 }
 
 #[test]
-fn changed_digest_is_rejected() {
+fn history_with_a_changed_log_digest_is_rejected() {
     for seed in 0..RUNS {
         let mut random = Rng(seed);
         let mut history = generate(seed);
@@ -75,7 +75,7 @@ fn changed_digest_is_rejected() {
 }
 
 #[test]
-fn swapped_log_entries_are_rejected() {
+fn history_with_swapped_log_entries_is_rejected() {
     let mut swapped = 0;
     for seed in 0..RUNS {
         let mut history = generate(seed);
@@ -118,7 +118,7 @@ fn entries_were_answered(history: &History, indices: [u64; 2]) -> bool {
 }
 
 #[test]
-fn return_moved_before_the_call_is_processed_is_rejected() {
+fn history_with_a_response_before_its_call_was_processed_is_rejected() {
     for seed in 0..RUNS {
         let mut random = Rng(seed);
         let mut history = generate(seed);
@@ -150,7 +150,7 @@ fn return_moved_before_the_call_is_processed_is_rejected() {
 }
 
 #[test]
-fn success_changed_to_an_error_is_rejected() {
+fn history_with_a_success_changed_to_an_error_is_rejected() {
     // Use fewer seeds by default, because explaining each violation is slow.
     for seed in 0..thorough(RUNS / 3, RUNS) {
         let mut random = Rng(seed);

@@ -50,7 +50,7 @@ fn generated_correct_histories_pass() {
 }
 
 #[test]
-fn password_check_without_read_index_is_detected() {
+fn checker_detects_logins_that_check_the_password_without_read_index() {
     let mut options = GeneratorOptions::with_faults(RULES);
     options.skips_login_read_index = true;
     let mut found = 0;

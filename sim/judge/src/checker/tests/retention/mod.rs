@@ -71,7 +71,7 @@ fn configured_number_of_revisions_must_be_retained() {
 }
 
 #[test]
-fn automatic_compaction_without_a_retention_violates_p17() {
+fn automatic_compaction_while_it_is_disabled_violates_p17() {
     let mut script = script(None);
     write_two(&mut script);
     script.wait_ms(10_000);
@@ -85,7 +85,7 @@ fn automatic_compaction_without_a_retention_violates_p17() {
 }
 
 #[test]
-fn revisions_far_beyond_the_retention_must_be_compacted() {
+fn revisions_older_than_the_retention_must_be_compacted_in_time() {
     // The limit is 1 s of retention, 1 s of compaction interval, 300 ms of sampling and 4 s of slack.
     for (retention, ms, due) in [
         (Retention::TimeMs(1_000), 6_300, 2),
@@ -122,7 +122,7 @@ fn revisions_far_beyond_the_retention_must_be_compacted() {
 }
 
 #[test]
-fn manual_compaction_also_satisfies_the_retention() {
+fn manual_compaction_can_replace_a_due_automatic_compaction() {
     let mut script = script(Some(Retention::TimeMs(1_000)));
     write_two(&mut script);
     script.execute("a", 1, None, Op::Compact { revision: 3 });
@@ -132,7 +132,7 @@ fn manual_compaction_also_satisfies_the_retention() {
 }
 
 #[test]
-fn automatic_compaction_is_decided_at_its_log_position() {
+fn automatic_compaction_is_validated_against_the_state_at_its_log_index() {
     let after = |decision: &str| {
         let mut script = script(Some(Retention::TimeMs(1)));
         write_two(&mut script);

@@ -54,7 +54,7 @@ fn certificate_survives_a_password_change_but_not_user_deletion() {
 }
 
 #[test]
-fn entry_must_name_the_user_of_the_client_certificate() {
+fn log_entry_must_carry_the_user_of_the_client_certificate() {
     let (mut script, _) = script_with_certificate();
     let empty = Err(Refusal::UserEmpty);
     let put = call(&mut script, put("/app/x", "1"), empty, false);

@@ -84,7 +84,7 @@ fn revision(script: &HistoryScript) -> u64 {
 }
 
 #[test]
-fn key_requests_need_the_latest_auth_revision_but_admin_calls_do_not() {
+fn jwt_needs_the_latest_auth_revision_for_kv_calls_but_not_admin_calls() {
     let (mut script, root, alice) = logged_in();
     script.execute("alice", 3, Some(alice), put("/app/x", "1"));
     script.execute("root", 1, Some(root), user_add("bob", "b"));
@@ -109,7 +109,7 @@ fn key_requests_need_the_latest_auth_revision_but_admin_calls_do_not() {
 }
 
 #[test]
-fn stale_revision_error_without_an_auth_change_is_a_violation() {
+fn old_auth_revision_error_without_an_auth_change_is_a_violation() {
     let (mut script, _, alice) = logged_in();
     let call = script.force_deny(
         "alice",
@@ -148,7 +148,7 @@ fn password_change_invalidates_a_jwt() {
 }
 
 #[test]
-fn jwt_must_claim_the_auth_revision_of_its_login_entry() {
+fn jwt_must_claim_the_auth_revision_current_at_its_login() {
     for off in [-1, 1] {
         let (mut script, ..) = logged_in();
         let wrong = revision(&script).checked_add_signed(off).unwrap();
@@ -228,7 +228,7 @@ fn externally_signed_jwt_is_valid_for_the_user_it_names() {
 }
 
 #[test]
-fn verify_only_error_needs_a_verify_only_member_and_the_correct_password() {
+fn cannot_sign_jwt_error_needs_a_verify_only_member_and_correct_password() {
     let (mut script, ..) = logged_in();
     let login = script.invoke("alice", 3, None, login("alice", "old"));
     script.respond(login, Err(Refusal::VerifyOnly));
@@ -280,7 +280,7 @@ fn jwt_identifies_its_user_even_while_auth_is_disabled() {
 }
 
 #[test]
-fn member_accepts_a_jwt_before_it_has_applied_the_login() {
+fn member_accepts_a_jwt_before_applying_the_login_that_issued_it() {
     let (mut script, ..) = logged_in();
     let before = script.index();
     let now = revision(&script);
@@ -297,7 +297,7 @@ fn member_accepts_a_jwt_before_it_has_applied_the_login() {
 }
 
 #[test]
-fn stale_revision_error_on_a_serializable_read_follows_the_served_view() {
+fn jwt_on_a_serializable_read_is_checked_against_the_state_that_served_it() {
     let (mut script, root, alice) = logged_in();
     script.execute("root", 1, Some(root), user_add("bob", "b"));
     let old = script.index();

@@ -54,7 +54,7 @@ fn expired_token_is_invalid_for_reads_and_writes() {
 }
 
 #[test]
-fn expiry_proposed_before_the_last_refresh_has_no_effect() {
+fn token_expiry_proposed_before_the_last_refresh_has_no_effect() {
     let (mut script, _, alice) = logged_in(rules());
     script.wait_ms(TTL_MS);
     script.refresh(&[alice]);
@@ -123,7 +123,7 @@ fn unused_token_must_expire() {
 }
 
 #[test]
-fn refresh_or_call_keeps_a_token_alive() {
+fn token_stays_valid_while_it_is_refreshed_or_used() {
     for refreshes in [false, true] {
         let (mut script, _, alice) = logged_in(rules());
         script.wait_ms(60_000);
@@ -227,7 +227,7 @@ fn login_is_rejected_exactly_when_the_token_table_is_full() {
 }
 
 #[test]
-fn violation_names_the_member_that_had_not_applied_the_login() {
+fn verdict_names_the_lagging_member_that_rejected_a_new_token() {
     let (mut script, _, _) = logged_in(rules());
     script.lagging.insert(3);
     let seen = script.applied(3);
@@ -242,7 +242,7 @@ fn violation_names_the_member_that_had_not_applied_the_login() {
 }
 
 #[test]
-fn internal_entry_with_an_unknown_decision_is_undecided() {
+fn internal_log_entry_with_an_unrecognised_result_is_undecided() {
     let (mut script, _, alice) = logged_in(rules());
     script.refresh(&[alice]);
     let mut history = script.history();
