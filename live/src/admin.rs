@@ -98,7 +98,7 @@ impl AdminClient {
             )
             .await;
             let timed_out = |_| {
-                LiveError::Cluster("timed out watching for the writes of other clients".to_owned())
+                LiveError::Cluster("timed out while watching all keys to find the writes of clients outside the plan".to_owned())
             };
             watched.map_err(timed_out)??;
         }
@@ -134,7 +134,9 @@ impl AdminClient {
                 .map_err(|status| LiveError::request_failed("watching all keys", &status))?;
             let response = response.ok_or_else(|| broken("the stream ended"))?;
             if response.canceled {
-                return Err(broken("the revisions have already been compacted"));
+                return Err(broken(
+                    "the revisions written during the plan have already been compacted",
+                ));
             }
             for event in response.events {
                 let Some(pair) = event.kv else { continue };

@@ -126,7 +126,7 @@ impl Args {
             // Do not echo the value: it may be a password.
             Some(_) => {
                 return Err(usage(
-                    "--user: must be root, because plans manage users and roles".to_owned(),
+                    "--user: the user must be root, because test plans create and delete users and roles".to_owned(),
                 ));
             }
         };

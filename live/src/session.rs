@@ -138,17 +138,19 @@ fn ensure_cluster_is_usable(
     let leftover = run_users.count();
     if leftover > 0 && !beside_others {
         return reject(&format!(
-            "the cluster has {leftover} users from a killed or still active run: use --clean to remove them"
+            "the cluster has {leftover} users from a gatehouse-live run that was killed or is still active: use \
+             --clean to remove them"
         ));
     }
     match initial.other_users.len() {
         0 if initial.has_root && !initial.is_auth_enabled => reject(
-            "authentication is off and a root user exists, so its password cannot be verified: enable \
-             authentication or delete the user",
+            "authentication is off and a root user exists, so root's password cannot be verified: enable \
+             authentication or delete the root user",
         ),
         0 => Ok(()),
         _ if !initial.is_auth_enabled => reject(
-            "authentication is off and the cluster has other users: they would have to log in while plans run",
+            "authentication is off and the cluster has users other than root: plans enable authentication, which \
+             would force those users to log in",
         ),
         others if !beside_others => reject(&format!(
             "the cluster has {others} users besides root: use --beside-others to run anyway"
@@ -223,7 +225,7 @@ fn adapt(plan: &mut Plan) -> Result<usize, LiveError> {
         };
         if is_about_root {
             return unsupported(
-                "the scenario changes the root user or role, which the cluster needs",
+                "the scenario changes the root user or the root role, which must stay unchanged on a real cluster",
             );
         }
     }

@@ -13,9 +13,10 @@
 
 #[cfg(not(madsim))]
 compile_error!(
-    "the simulator needs `--cfg madsim`. In a checkout plain `cargo build`, `cargo run` and `cargo test` set it, unless a \
-     RUSTFLAGS variable (even an empty one) replaces their flags: unset it. Elsewhere: RUSTFLAGS='--cfg madsim --cfg \
-     getrandom_backend=\"linux_getrandom\"' cargo install --git URL gatehouse-sim"
+    "the simulator needs `--cfg madsim`. Inside a checkout, `cargo build`, `cargo run` and `cargo test` set it \
+     automatically. If RUSTFLAGS is set (even to an empty value), it overrides that, so unset it. Outside a \
+     checkout, run: RUSTFLAGS='--cfg madsim --cfg getrandom_backend=\"linux_getrandom\"' cargo install --git URL \
+     gatehouse-sim"
 );
 
 extern crate simulated_tokio as tokio;

@@ -254,13 +254,15 @@ impl Args {
         let name = self.cluster.name()?.to_owned();
         let (election, heartbeat) = (self.election_timeout, self.heartbeat_interval);
         if election < 5 * heartbeat {
-            let reason =
-                format!("must be at least five times --heartbeat-interval, {heartbeat} ms");
+            let reason = format!(
+                "must be at least five times --heartbeat-interval, which is {heartbeat} ms"
+            );
             return Err(ArgsError::new("election-timeout", election, reason));
         }
         let ttl = self.auth_token_ttl;
         if ttl * 1000 < u64::from(TOKEN_TTL_HEARTBEATS_MIN) * heartbeat {
-            let reason = format!("must be at least ten times --heartbeat-interval, {heartbeat} ms");
+            let reason =
+                format!("must be at least ten times --heartbeat-interval, which is {heartbeat} ms");
             return Err(ArgsError::new("auth-token-ttl", ttl, reason));
         }
         let members = self.cluster.members()?;
@@ -347,7 +349,7 @@ fn parse_emulated_version(text: &str) -> Result<Version, String> {
         return Ok(version);
     }
     let (oldest, own) = (Version::OLDEST, Version::CURRENT);
-    Err(format!("must be between {oldest} and {own}"))
+    Err(format!("must be a version between {oldest} and {own}"))
 }
 
 fn progress_interval(text: &str) -> Result<Duration, String> {
@@ -356,7 +358,7 @@ fn progress_interval(text: &str) -> Result<Duration, String> {
     if (PROGRESS_MIN..=PROGRESS_MAX).contains(&interval) {
         Ok(interval)
     } else {
-        Err("must be between 100ms and 24h".to_owned())
+        Err("must be a duration between 100ms and 24h".to_owned())
     }
 }
 

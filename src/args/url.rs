@@ -106,11 +106,11 @@ impl FromStr for HttpUrl {
             return Err("must be http://host:port, without a path");
         }
         let Some((host, port)) = address.rsplit_once(':') else {
-            return Err("must name a port, as http://host:port");
+            return Err("must include a port, as in http://host:port");
         };
         let bracketed = host.starts_with('[') && host.ends_with(']');
         if host.is_empty() || (host.contains(':') && !bracketed) {
-            return Err("must name a host, with brackets around an IPv6 address");
+            return Err("must include a host; an IPv6 address must be in brackets");
         }
         match port.parse() {
             Ok(0) | Err(_) => Err("the port must be a number from 1 to 65535"),

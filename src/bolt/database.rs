@@ -80,7 +80,9 @@ impl<F: Read + Seek> BoltDatabase<F> {
     pub(super) fn page(&mut self, number: u64) -> Result<BoltPage, BoltError> {
         let damaged = |what| BoltError::Damaged { page: number, what };
         if number < 2 || number >= self.meta.pages {
-            return Err(damaged("is referenced but out of range"));
+            return Err(damaged(
+                "is referenced, but its page number is out of range",
+            ));
         }
         self.file
             .seek(SeekFrom::Start(number * self.meta.page_size))?;
@@ -94,12 +96,12 @@ impl<F: Read + Seek> BoltDatabase<F> {
         let parsed = head.filter(|head| head.kind != PageKind::Meta);
         let parsed = parsed.ok_or(damaged("is neither a branch nor a leaf"))?;
         if parsed.number != number {
-            return Err(damaged("has a header with a different page number"));
+            return Err(damaged("has a header that states a different page number"));
         }
         let pages = u64::from(parsed.overflow) + 1;
         let length = pages * self.meta.page_size;
         if pages > self.meta.pages - number || length > PAGE_BYTES_MAX {
-            return Err(damaged("has an overflow count that is too large"));
+            return Err(damaged("claims too many overflow pages"));
         }
         if parsed.overflow > 0 {
             bytes.resize(

@@ -12,7 +12,7 @@ pub enum BoltError {
     #[error("the file is not a bbolt database")]
     Foreign,
     /// The file is truncated.
-    #[error("the file is truncated: it has {found} bytes of {expected}")]
+    #[error("the file is truncated: it has {found} bytes of the expected {expected}")]
     CutShort {
         /// Actual length in bytes.
         found: u64,

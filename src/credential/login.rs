@@ -52,7 +52,7 @@ pub(crate) enum LoginError {
     #[error("auth: token signing attempted with verify-only key")]
     VerifyOnly,
     /// The login gave up after [`LOGIN_ATTEMPTS_MAX`] attempts, because the user's password changed during each of them.
-    #[error("the password changed during every comparison")]
+    #[error("login gave up because the user's password changed during every attempt to verify it")]
     Contended,
 }
 
@@ -166,7 +166,7 @@ impl LoginAttempt<'_> {
                 assert_eq!(
                     key.prefix_hash,
                     prefix.hash(),
-                    "the issued token must have the proposed prefix hash"
+                    "the issued token must contain the prefix hash that the login proposed"
                 );
                 let token = prefix.token(key.index);
                 Ok(Some(LoginSuccess { token, outcome }))

@@ -54,7 +54,7 @@ pub trait MessageObserver {
 /// The simulation's current observer of raft messages, and the ids of the messages that are in flight.
 #[cfg_attr(
     not(simulated),
-    allow(dead_code, reason = "a real build has no message observer")
+    allow(dead_code, reason = "only simulation builds have a message observer")
 )]
 struct MessageTracker {
     observer: Box<dyn MessageObserver>,

@@ -330,7 +330,11 @@ impl Applier {
         self.disk.barrier().await.map_err(MemberError::Disk)?;
         self.storage.switch_to(rebuilt);
         let after = self.storage.size_bytes();
-        tracing::info!(before, after, "defragmented the store; sizes in bytes");
+        tracing::info!(
+            before,
+            after,
+            "defragmented the store (sizes before and after are in bytes)"
+        );
         Ok(true)
     }
 

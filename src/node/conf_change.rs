@@ -18,7 +18,7 @@ pub enum ProposalRejection {
     #[error("can only promote a learner member which is in sync with leader")]
     LearnerLags,
     /// The proposal needs a newer Gatehouse version than some members run.
-    #[error("not capable until every member has the newest version")]
+    #[error("this request is not supported until every member runs the newest version")]
     OlderMembers,
 }
 

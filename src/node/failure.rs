@@ -57,7 +57,9 @@ pub enum MemberError {
     },
     /// The member has no data and is configured to bootstrap a cluster with other members. It must first ask them
     /// whether it has run before, which would mean that it has lost its data.
-    #[error("the member has no data and must first ask its peers whether it has run before")]
+    #[error(
+        "this member has no data; before it bootstraps, it must confirm with its peers that it has never run before"
+    )]
     Blank,
     /// The cluster version is newer than this member's version.
     #[error(
@@ -90,7 +92,8 @@ pub enum MemberError {
     },
     /// The leader's log conflicts with an entry that this member has committed.
     #[error(
-        "entry {index} is committed with term {committed} here and has term {leaders} at the leader"
+        "raft logs conflict: entry {index} is committed with term {committed} on this member, but has term \
+         {leaders} on the leader"
     )]
     Forked {
         /// Log index of the conflict.
@@ -101,7 +104,9 @@ pub enum MemberError {
         leaders: u64,
     },
     /// Raft asked to install a snapshot whose data has not been received and stored. This is a bug.
-    #[error("cannot install the snapshot at index {index}: it has not been staged")]
+    #[error(
+        "cannot install the snapshot at index {index}: its data has not been received and stored"
+    )]
     NotStaged {
         /// The snapshot's index.
         index: u64,

@@ -3,7 +3,8 @@
 /// Returns `N` random bytes that are suitable for secrets.
 pub fn random_bytes<const N: usize>() -> [u8; N] {
     let mut bytes = [0; N];
-    getrandom::fill(&mut bytes).expect("the system RNG is available before any process starts");
+    getrandom::fill(&mut bytes)
+        .expect("the operating system's random number generator is always available");
     bytes
 }
 

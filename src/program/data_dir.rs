@@ -27,7 +27,8 @@ pub(super) fn reject_etcd_data_dir(data_dir: &Path) -> io::Result<()> {
     }
     let database = data_dir.join(ETCD_DATA).join("snap/db");
     let reason = format!(
-        "it holds the data of an etcd member: import that data with `gatehouse restore {}`, or use another --data-dir",
+        "the directory holds the data of an etcd member: import that data with `gatehouse restore {}`, or use \
+         another --data-dir",
         database.display()
     );
     Err(io::Error::new(io::ErrorKind::InvalidData, reason))

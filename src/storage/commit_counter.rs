@@ -107,7 +107,7 @@ fn decode(slot: &CommitRegisterSlot) -> CounterFileState {
     let number = |at: usize| {
         let bytes = slot[at..]
             .first_chunk()
-            .expect("the field lies within the slot");
+            .expect("the field lies within the commit counter record");
         u64::from_be_bytes(*bytes)
     };
     if slot[..8] != MAGIC || number(CHECKSUM_OFFSET) != xxh3_64(&slot[..CHECKSUM_OFFSET]) {
@@ -116,7 +116,7 @@ fn decode(slot: &CommitRegisterSlot) -> CounterFileState {
     let format = u32::from_be_bytes(
         *slot[8..]
             .first_chunk()
-            .expect("the field lies within the slot"),
+            .expect("the field lies within the commit counter record"),
     );
     if format > FORMAT {
         return CounterFileState::NewerFormat(format);

@@ -9,7 +9,7 @@ use std::io;
 pub enum StorageError {
     /// The store's format version is too old: it predates the first release.
     #[error(
-        "the store has format {found}, which only versions before the first release wrote; this version reads format \
+        "the store has format version {found}, which predates the first release; this server reads format version \
          {known}: {REPLACE}"
     )]
     OlderFormat {
@@ -19,7 +19,9 @@ pub enum StorageError {
         known: u32,
     },
     /// The store has a newer format than this version supports.
-    #[error("the store has format {found}; this version reads formats up to {known}")]
+    #[error(
+        "the store has format version {found}, but this server only reads formats up to {known}"
+    )]
     NewerFormat {
         /// Format version of the store.
         found: u32,
@@ -46,8 +48,8 @@ pub enum StorageError {
     Unclaimed,
     /// The store belongs to another cluster.
     #[error(
-        "the store belongs to cluster {found:016x}, not to {expected:016x}, and its member matches neither --name \
-         nor --initial-advertise-peer-urls"
+        "the store belongs to cluster {found:016x}, not to {expected:016x}, and the member recorded in it matches \
+         neither --name nor --initial-advertise-peer-urls"
     )]
     ForeignCluster {
         /// Cluster id recorded in the store.
@@ -68,7 +70,7 @@ pub enum StorageError {
     },
     /// The store has rolled back: it lacks transactions that the separate commit counter file records as durable.
     #[error(
-        "the store has lost {missing} commits: it holds {found}, but {noted} were durable. The store or its \
+        "the store has lost {missing} commits: its latest is number {found}, but number {noted} was durable. The store or its \
          journal is damaged, missing, or an older copy. This member has lost acknowledged writes and must not \
          serve: restore the newest files, or {REPLACE}"
     )]

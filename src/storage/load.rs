@@ -224,14 +224,15 @@ fn check_indices(loaded: &LoadedStore) -> Result<(), StorageError> {
     }
     if applied + 1 < first {
         return Err(StorageError::corrupt(format!(
-            "the applied index is {applied}, but the log begins at {first}"
+            "the applied index is {applied}, but the log begins at {first}, so entries that must still be applied \
+             are missing"
         )));
     }
     let term_starts = loaded.terms.iter().rev();
     let in_log = term_starts.clone().find(|(start, _)| *start <= applied);
     match in_log {
         Some((_, term)) if *term != applied_term => Err(StorageError::corrupt(format!(
-            "entry {applied} was applied with term {applied_term} and has term {term} in the log"
+            "log entry {applied} was applied with term {applied_term}, but has term {term} in the log"
         ))),
         Some(_) | None => Ok(()),
     }
@@ -281,7 +282,7 @@ impl RevisionSequence {
         };
         if at != expected && (at != next || expected.sub == 0) {
             return Err(StorageError::corrupt(format!(
-                "found revision {}.{} where {}.{} was expected",
+                "the key history has a gap: found revision {}.{} where {}.{} was expected",
                 at.main, at.sub, expected.main, expected.sub
             )));
         }
@@ -531,7 +532,8 @@ fn v2_image(store: &impl TableSource) -> Result<v2::V2StateImage, StorageError> 
     }
     each_row(store, V2, |key, row| {
         let row = row_from_bytes(key, row);
-        let row = row.ok_or_else(|| StorageError::corrupt("a row of `v2` cannot be decoded"))?;
+        let row =
+            row.ok_or_else(|| StorageError::corrupt("a row of table `v2` cannot be decoded"))?;
         image.put(row);
         Ok(())
     })?;
@@ -582,7 +584,9 @@ impl MetaTable {
         let row = self.row(key)?;
         let length = row.len();
         row.try_into().map_err(|_| {
-            StorageError::corrupt(format!("`{key}` has {length} bytes instead of {N}"))
+            StorageError::corrupt(format!(
+                "row `{key}` of table `meta` has {length} bytes instead of {N}"
+            ))
         })
     }
 

@@ -17,7 +17,8 @@ impl WriteTables<'_> {
             let log = get_or_open(&mut self.log, LOG, self.transaction)?;
             for index in indices {
                 let removed = log.remove(index)?;
-                let removed = removed.expect("the log has no gap");
+                let removed =
+                    removed.expect("the raft log has no missing entries in the truncated range");
                 release_entry_blob(self.blobs, index, removed.value());
             }
             Ok(())

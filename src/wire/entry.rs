@@ -31,14 +31,14 @@ const VERSION: u8 = 1;
 pub enum EntryDecodeError {
     /// The entry was written in a newer format.
     #[error(
-        "the entry has format {found}; this version reads formats up to {VERSION}: upgrade this member"
+        "the log entry has format {found}; this version reads formats up to {VERSION}: upgrade this member"
     )]
     NewerVersion {
         /// Format version of the entry.
         found: u8,
     },
     /// The entry is invalid, or contains an operation that this version does not know.
-    #[error("the entry is malformed: {what}")]
+    #[error("the log entry is malformed: {what}")]
     Malformed {
         /// Description of the problem. It never includes the entry's contents, which may be secret.
         what: String,
@@ -54,7 +54,7 @@ fn malformed(what: &str) -> EntryDecodeError {
 impl EntryDecodeError {
     /// Returns the error for an entry whose operation this version does not know.
     pub(crate) fn unknown() -> EntryDecodeError {
-        malformed("it has no known operation")
+        malformed("the entry has no operation that this version knows")
     }
 }
 
@@ -86,14 +86,18 @@ pub(crate) fn decode(entry: &Bytes) -> Result<Command, EntryDecodeError> {
     match entry.first() {
         None => return Err(malformed("it is empty")),
         Some(&VERSION) => {}
-        Some(0) => return Err(malformed("format 0 does not exist")),
+        Some(0) => {
+            return Err(malformed(
+                "the entry's format version is 0, which does not exist",
+            ));
+        }
         Some(&found) => return Err(EntryDecodeError::NewerVersion { found }),
     }
     let request = pb::InternalRaftRequest::decode(entry.slice(1..))
         .map_err(|cause| malformed(&cause.to_string()))?;
     let header = request
         .header
-        .ok_or_else(|| malformed("it has no header"))?;
+        .ok_or_else(|| malformed("the entry has no request header"))?;
     let op = request.op.ok_or_else(EntryDecodeError::unknown)?;
     Ok(Command {
         request_id: header.id,
@@ -154,7 +158,7 @@ fn caller_from_pb(header: pb::RequestHeader) -> Result<Caller, EntryDecodeError>
 
 fn hash_from_pb(hash: &[u8]) -> Result<[u8; 32], EntryDecodeError> {
     hash.try_into()
-        .map_err(|_| malformed("a prefix hash does not have 32 bytes"))
+        .map_err(|_| malformed("the SHA-256 hash of an auth token's prefix is not 32 bytes long"))
 }
 
 fn op_to_pb(op: &Op) -> PbOp {
@@ -256,9 +260,9 @@ fn op_from_pb(op: PbOp) -> Result<Op, EntryDecodeError> {
         }
         PbOp::Member(request) => {
             let op = member_from_pb(request);
-            Op::Member(
-                op.ok_or_else(|| malformed("it has an unknown or invalid membership operation"))?,
-            )
+            Op::Member(op.ok_or_else(|| {
+                malformed("the entry has an unknown or invalid membership operation")
+            })?)
         }
         PbOp::AuthEnable(_) => Op::AuthEnable,
         PbOp::AuthDisable(_) => Op::AuthDisable,
@@ -300,12 +304,15 @@ fn op_from_pb(op: PbOp) -> Result<Op, EntryDecodeError> {
         }
         PbOp::V2(request) => {
             let command = command_from_pb(request);
-            let unknown = || malformed("it has an unknown or invalid v2 operation");
+            let unknown =
+                || malformed("the entry has an unknown or invalid operation of the v2 API");
             Op::V2(Box::new(command.ok_or_else(unknown)?))
         }
         PbOp::ClusterVersionSet(set) => {
             let version = set.ver.parse();
-            Op::ClusterVersion(version.map_err(|_| malformed("it has an invalid cluster version"))?)
+            Op::ClusterVersion(
+                version.map_err(|_| malformed("the entry sets an invalid cluster version"))?,
+            )
         }
     })
 }
@@ -353,9 +360,9 @@ fn due_token_to_pb((key, refresh_count): &(TokenKey, u64)) -> pb::DueToken {
 }
 
 fn due_token_from_pb(due: pb::DueToken) -> Result<(TokenKey, u64), EntryDecodeError> {
-    let key = due
-        .key
-        .ok_or_else(|| malformed("a token to expire has no key"))?;
+    let key = due.key.ok_or_else(|| {
+        malformed("a request to expire an auth token does not identify the token")
+    })?;
     Ok((token_key_from_pb(key)?, due.refresh_count))
 }
 
@@ -380,7 +387,11 @@ fn authenticate_from_pb(
     let kind = match pb::TokenKind::try_from(login.kind) {
         Ok(pb::TokenKind::Simple) => TokenKind::Simple,
         Ok(pb::TokenKind::Jwt) => TokenKind::Jwt,
-        Err(_) => return Err(malformed("it has an unknown token kind")),
+        Err(_) => {
+            return Err(malformed(
+                "a login request has an unknown kind of auth token",
+            ));
+        }
     };
     Ok(Authenticate {
         prefix_hash: hash_from_pb(&login.prefix_hash)?,

@@ -17,10 +17,10 @@ pub(crate) enum MalformedRequest {
     #[error("unknown sort option")]
     SortOption,
     /// The operator (`result` field) of a transaction's `Compare` is unknown.
-    #[error("unknown relation {0} of a comparison")]
+    #[error("a compare in the transaction has the unknown operator {0}")]
     CompareResult(i32),
     /// The `target` field of a transaction's `Compare` is unknown.
-    #[error("unknown target {0} of a comparison")]
+    #[error("a compare in the transaction has the unknown target {0}")]
     CompareTarget(i32),
 }
 

@@ -199,7 +199,7 @@ fn auto_tls_generates_certificates_that_survive_restart() {
 /// Returns the cipher suite negotiated with a client that offers only `version`, or `None` if the handshake fails.
 #[expect(
     deprecated,
-    reason = "the server uses no post-quantum key exchange either"
+    reason = "like the server, this test client does not use post-quantum key exchange"
 )]
 fn negotiated_suite(address: &str, version: &'static SupportedProtocolVersion) -> Option<String> {
     let mut roots = RootCertStore::empty();

@@ -99,8 +99,8 @@ impl<T> DenseMap<T> {
                 break;
             }
             let (number, value) = first.remove_entry();
-            let slot =
-                usize::try_from(number).expect("the key is at most an index into the vector");
+            let slot = usize::try_from(number)
+                .expect("a key that is small enough for the dense vector fits in usize");
             self.dense[slot] = Some(value);
         }
     }

@@ -176,12 +176,16 @@ impl EventValidator {
             return invalid("op", what);
         }
         if let Op::LeaseGrant { lease: 0, .. } | Op::Lock { lease: 0, .. } = **op {
-            let what = format!("call {call} asks for a lease without an id");
+            let what = format!(
+                "call {call} grants a lease or takes a lock with lease id 0; a history needs explicit lease ids"
+            );
             return invalid("op", what);
         }
         if let Some(other) = self.waiting.insert(client.clone(), *call) {
             let client = client.escape_debug();
-            let what = format!("{client} sends call {call} while it waits for call {other}");
+            let what = format!(
+                "client {client} sends call {call} while its call {other} is still pending"
+            );
             return invalid("client", what);
         }
         let sent = SentCall {
@@ -214,7 +218,7 @@ impl EventValidator {
         let call = signed.call;
         let sent = self.sent_call(call, "yields a JWT")?;
         if !sent.has_ended {
-            let what = format!("call {call} yields a JWT before it has ended");
+            let what = format!("a JWT is recorded for call {call} before that call has ended");
             return invalid("call", what);
         }
         sent.gives_token = true;
@@ -261,7 +265,7 @@ impl EventValidator {
         let named = applied.tokens.iter().map(|note| &note.login_index);
         if let Some(login) = named.clone().find(is_not_login) {
             let what = format!(
-                "entry {} refers to the token of index {login}, but no login was applied at that index",
+                "log entry {} refers to a token issued at log index {login}, but no login was applied at that index",
                 applied.index
             );
             return invalid("tokens", what);

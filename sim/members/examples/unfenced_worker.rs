@@ -33,9 +33,11 @@ fn main() {
     let is_fenced = std::env::args().nth(1).as_deref() == Some("fenced");
     match lost_job(is_fenced) {
         Some((seed, finished, counted)) => {
-            println!("seed {seed}: {finished} jobs were finished, and {counted} are counted");
+            println!(
+                "seed {seed}: the workers finished {finished} jobs, but the counter in etcd is {counted}"
+            );
         }
-        None => println!("{} seeds, and every job is counted", SEEDS.count()),
+        None => println!("no counter update was lost in {} seeds", SEEDS.count()),
     }
 }
 
@@ -88,7 +90,7 @@ async fn run(is_fenced: bool) -> (u32, u32) {
     });
     let counted = counted
         .await
-        .expect("the reader must not panic")
+        .expect("the task that reads the final counter must not panic")
         .expect("etcd is available");
     (finished, counted)
 }

@@ -313,7 +313,9 @@ fn parse_shard(text: &str) -> Result<SeedShard, String> {
     let number = |text: &str| text.parse::<u64>().ok();
     match parts.and_then(|(index, total)| Some((number(index)?, number(total)?))) {
         Some((number, of)) if 1 <= number && number <= of => Ok(SeedShard { number, of }),
-        Some((number, of)) => Err(format!("there is no shard {number} of {of}")),
+        Some((number, of)) => Err(format!(
+            "there is no shard {number} of {of}: in I/N, I must be from 1 to N"
+        )),
         None => Err("expected two numbers separated by /, such as 2/4".to_owned()),
     }
 }

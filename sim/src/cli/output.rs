@@ -170,7 +170,7 @@ impl ResultsTable {
         let wall = self.rows.iter().map(|row| row.wall).sum();
         let seen = self.marks.values().filter(|count| **count > 0).count();
         format!(
-            "; {:.0} seeds/min, {seen} of {} marks, {} failed",
+            "; {:.0} seeds/min, {seen} of {} coverage points reached, {} runs failed",
             per_minute(seeds, wall),
             self.marks.len(),
             self.failed
@@ -227,7 +227,11 @@ impl ResultsTable {
         }
         let missed = self.missed();
         if !missed.is_empty() {
-            writeln!(out, "marks that no run reached: {}", missed.join(", "))?;
+            writeln!(
+                out,
+                "coverage points that no run reached: {}",
+                missed.join(", ")
+            )?;
         }
         Ok(())
     }

@@ -50,7 +50,7 @@ impl ProgressDisplay {
         if last_line_at.is_some() {
             match time_limit {
                 Some(time_limit) => print_stderr(&format!(
-                    "runs for {} s, {jobs} at a time",
+                    "running simulations for {} s, {jobs} at a time",
                     time_limit.as_secs()
                 )),
                 None => print_stderr(&format!("{runs} runs, {jobs} at a time")),

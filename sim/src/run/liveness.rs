@@ -155,7 +155,9 @@ pub(crate) async fn check(context: &Arc<RunContext>) -> Result<(), LivenessFailu
             let probed = clients.spawn(async move { record_hashes(&context, token).await });
             probed
                 .await
-                .unwrap_or_else(|error| Err(format!("cannot read the hashes: {error}")))
+                .unwrap_or_else(|error| {
+                    Err(format!("cannot read the members' state hashes: {error}"))
+                })
                 .map_err(LivenessFailure::TimedOut)
         }
     }
@@ -330,7 +332,7 @@ async fn record_hashes(
         for task in request_hashes(by_member, token.as_ref(), limits.call) {
             let (member, caller, hashes) = task
                 .await
-                .map_err(|error| format!("cannot read the hashes: {error}"))?;
+                .map_err(|error| format!("cannot read the members' state hashes: {error}"))?;
             callers.insert(member, caller);
             match hashes {
                 Ok(hashes) => {
@@ -386,7 +388,7 @@ async fn await_learners(context: &RunContext, index: u64, limit: Duration) -> Re
         if start.elapsed() >= limit {
             let seconds = limit.as_secs();
             return Err(format!(
-                "the learner n{learner} did not apply index {index} within {seconds} s after the voters"
+                "learner n{learner} did not apply log index {index} within {seconds} s after the voters had applied it"
             ));
         }
         sleep(RETRY_DELAY).await;

@@ -348,7 +348,7 @@ fn simulator_failure(
         Err(SetupFailure::Stuck(sentence)) => {
             let mut sentence = sentence.clone();
             if !plan.windows.is_empty() {
-                sentence.push_str("; the plan's delay windows also slow down the setup");
+                sentence.push_str("; note that the delays in the plan's [[window]] sections also apply during setup");
             }
             return Some(no_progress_verdict(plan, sentence));
         }
@@ -367,7 +367,8 @@ fn simulator_failure(
         }
     }
     if record.overflowed {
-        let sentence = format!("the history has more than {EVENTS_MAX} events");
+        let sentence =
+            format!("the run recorded more than {EVENTS_MAX} events, which is too many to check");
         return Some(failure_verdict(VerdictKind::Undecided, "history", sentence));
     }
     None
@@ -378,8 +379,10 @@ fn no_progress_verdict(plan: &Plan, sentence: String) -> Verdict {
     let round_trip_ms = plan.network.latency_ms.low + plan.network.latency_ms.high;
     if 2 * round_trip_ms > plan.cluster.election_ms {
         // `docs/server.md`: "A cluster whose round trips take more than half of the election timeout may never keep a leader."
-        let sentence =
-            format!("{sentence}; election_ms is too short for round trips of {round_trip_ms} ms");
+        let sentence = format!(
+            "{sentence}; the plan's election timeout (election_ms) is too short for network round trips of \
+             {round_trip_ms} ms"
+        );
         failure_verdict(VerdictKind::Undecided, PROGRESS, sentence)
     } else if plan.is_healthy() {
         failure_verdict(VerdictKind::Violation, health::SLOW_PROGRESS, sentence)

@@ -173,7 +173,8 @@ impl PlanMinimiser<'_> {
         let valid: Vec<(usize, Arc<Plan>)> = valid
             .map(|(number, plan)| (number, Arc::new(plan.clone())))
             .collect();
-        let seeds_per_plan = usize::try_from(seeds).expect("the number of seeds is small");
+        let seeds_per_plan =
+            usize::try_from(seeds).expect("the number of seeds per candidate plan fits in usize");
         let first_seed = self.run.seed;
         let work = |number: usize| RunSpec {
             plan: Arc::clone(&valid[number / seeds_per_plan].1),

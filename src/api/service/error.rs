@@ -108,7 +108,7 @@ pub(crate) enum ApiError {
     #[error("token signing attempted with verify-only key")]
     VerifyOnly,
     /// A login gave up, because the user's password changed during every attempt to verify it.
-    #[error("the password changed during every comparison")]
+    #[error("login gave up because the user's password changed during every attempt to verify it")]
     LoginContended,
     /// Reading a value from the store failed.
     #[error(transparent)]

@@ -5,9 +5,9 @@ use super::flag::{
 };
 use super::value::FlagType::{Bool, Duration, Text};
 
-const LEASE_CHECKPOINT_REASON: &str = "every member always knows the remaining time of leases";
+const LEASE_CHECKPOINT_REASON: &str = "every member always tracks the remaining TTL of each lease";
 const HASH_CHECK_REASON: &str =
-    "members compare all their data at the interval of --corrupt-check-time";
+    "the periodic corruption check (--corrupt-check-time) already covers all data";
 
 #[rustfmt::skip]
 pub(super) const FLAGS: &[FlagDefinition] = &[
@@ -22,8 +22,8 @@ pub(super) const FLAGS: &[FlagDefinition] = &[
     ignored("experimental-enable-lease-checkpoint", ALL, Bool, &["true"], LEASE_CHECKPOINT_REASON),
     ignored("experimental-enable-lease-checkpoint-persist", ALL, Bool, &["true"], LEASE_CHECKPOINT_REASON),
     supported("experimental-stop-grpc-service-on-defrag", SINCE_5, Bool),
-    ignored("experimental-txn-mode-write-with-shared-buffer", SINCE_5, Bool, &["true", "false"], "transactions read from one view of the store"),
-    ignored("downgrade-check-time", SINCE_6, Duration, &["5s"], "downgrades are not supported; --emulated-version keeps a rollback possible"),
+    ignored("experimental-txn-mode-write-with-shared-buffer", SINCE_5, Bool, &["true", "false"], "each transaction always reads from one consistent snapshot of the store"),
+    ignored("downgrade-check-time", SINCE_6, Duration, &["5s"], "downgrades are not supported; upgrade with --emulated-version to keep a rollback possible"),
     renamed("experimental-downgrade-check-time", SINCE_5, "downgrade-check-time"),
     supported("enable-v2", UNTIL_5, Bool),
     supported("v2-auth", GATEHOUSE_ONLY, Text),
@@ -40,6 +40,6 @@ pub(super) const GATES: &[FlagDefinition] = &[
     renamed("StopGRPCServiceOnDefrag", SINCE_6, "experimental-stop-grpc-service-on-defrag"),
     renamed("TxnModeWriteWithSharedBuffer", SINCE_6, "experimental-txn-mode-write-with-shared-buffer"),
     ignored("SetMemberLocalAddr", SINCE_6, Bool, &["false"], "the operating system chooses the source address of peer connections"),
-    ignored("AllAlpha", SINCE_6, Bool, &["false"], "features are switched on by their names"),
-    ignored("AllBeta", SINCE_6, Bool, &["true", "false"], "features are switched on by their names"),
+    ignored("AllAlpha", SINCE_6, Bool, &["false"], "list each feature by name in --feature-gates instead"),
+    ignored("AllBeta", SINCE_6, Bool, &["true", "false"], "list each feature by name in --feature-gates instead"),
 ];

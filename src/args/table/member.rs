@@ -3,14 +3,14 @@
 use super::flag::{ALL, FlagDefinition, SINCE_5, SINCE_6, ignored, rejected, supported};
 use super::value::FlagType::{Bool, Count, Duration, List, Text, Urls};
 
-const DISCOVERY_ALTERNATIVE: &str = "name the members with --initial-cluster";
-const DISCOVERY_REASON: &str = "discovery is not supported; --initial-cluster names the members";
+const DISCOVERY_ALTERNATIVE: &str = "list the members in --initial-cluster";
+const DISCOVERY_REASON: &str = "discovery is not supported; list the members in --initial-cluster";
 
 #[rustfmt::skip]
 pub(super) const FLAGS: &[FlagDefinition] = &[
     supported("name", ALL, Text),
     supported("data-dir", ALL, Text),
-    ignored("wal-dir", ALL, Text, &[""], "the journal is always in --data-dir, next to the store"),
+    ignored("wal-dir", ALL, Text, &[""], "the write-ahead log is always in --data-dir, next to the database file"),
     supported("config-file", ALL, Text),
     supported("version", ALL, Bool),
     supported("listen-client-urls", ALL, Urls),
@@ -22,8 +22,8 @@ pub(super) const FLAGS: &[FlagDefinition] = &[
     supported("initial-cluster-state", ALL, Text),
     supported("initial-cluster-token", ALL, Text),
     ignored("strict-reconfig-check", ALL, Bool, &["true"], "a membership change that could cost the cluster its quorum is always refused"),
-    rejected("force-new-cluster", ALL, Bool, &["false"], "make a backup with `gatehouse snapshot save FILE --data-dir DIR`, and a new cluster from it with `gatehouse restore FILE`"),
-    ignored("max-learners", SINCE_6, Count, &["1"], "it is always 1, because all members must use the same value"),
+    rejected("force-new-cluster", ALL, Bool, &["false"], "make a backup with `gatehouse snapshot save FILE --data-dir DIR`, then create a new cluster from it with `gatehouse restore FILE`"),
+    ignored("max-learners", SINCE_6, Count, &["1"], "the learner limit is always 1, because all members must use the same value"),
     rejected("discovery", ALL, Text, &[""], DISCOVERY_ALTERNATIVE),
     rejected("discovery-srv", ALL, Text, &[""], DISCOVERY_ALTERNATIVE),
     rejected("discovery-endpoints", SINCE_6, List, &[""], DISCOVERY_ALTERNATIVE),

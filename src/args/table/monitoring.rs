@@ -5,7 +5,7 @@ use super::value::FlagType::{Bool, Count, Duration, List, Text, Urls};
 
 const TRACING_REASON: &str = "no traces are sent";
 const SLOW_REQUEST_REASON: &str = "slow requests are not logged";
-const LOG_ROTATION_REASON: &str = "use logrotate with `copytruncate`";
+const LOG_ROTATION_REASON: &str = "log rotation is not built in; use logrotate with `copytruncate`";
 
 #[rustfmt::skip]
 pub(super) const FLAGS: &[FlagDefinition] = &[

@@ -4,12 +4,12 @@ use super::flag::{ALL, FlagDefinition, SINCE_5, UNTIL_5, ignored, rejected};
 use super::value::FlagType::{Any, Count, Text};
 
 const V2_DEPRECATION_REASON: &str = "the server never discards v2 data because of this flag";
-const PROXY_REASON: &str = "only --proxy would use it";
+const PROXY_REASON: &str = "this flag only applies to --proxy, which is not supported";
 const IGNORED_BY_ETCD: &str = "etcd also ignores this flag";
 
 #[rustfmt::skip]
 pub(super) const FLAGS: &[FlagDefinition] = &[
-    ignored("experimental-enable-v2v3", UNTIL_5, Text, &[""], "keys of v2 and of v3 are kept apart"),
+    ignored("experimental-enable-v2v3", UNTIL_5, Text, &[""], "the v2 and v3 APIs always have separate keys"),
     ignored("v2-deprecation", SINCE_5, Text, &["", "not-yet", "write-only", "write-only-skip-check", "write-only-drop-data", "gone"], V2_DEPRECATION_REASON),
     rejected("proxy", UNTIL_5, Text, &["off"], "give clients the addresses of all members, or use a TCP load balancer"),
     ignored("proxy-failure-wait", UNTIL_5, Count, &["5000"], PROXY_REASON),

@@ -5,8 +5,7 @@ use super::flag::{
 };
 use super::value::FlagType::{Bool, Count, List, Text};
 
-const SEPARATE_CA_ADVICE: &str =
-    "every certificate signed by the trusted CA is accepted; use a separate CA";
+const SEPARATE_CA_ADVICE: &str = "every certificate signed by the trusted CA is accepted; to restrict access, use a dedicated CA";
 const SAN_CHECK_REASON: &str = "the server never compares a member's certificate with its address";
 
 #[rustfmt::skip]
@@ -25,8 +24,8 @@ pub(super) const FLAGS: &[FlagDefinition] = &[
     supported("peer-trusted-ca-file", ALL, Text),
     supported("peer-client-cert-auth", ALL, Bool),
     supported("peer-auto-tls", ALL, Bool),
-    rejected("peer-client-cert-file", SINCE_5, Text, &[""], "members use --peer-cert-file as client and as server"),
-    rejected("peer-client-key-file", SINCE_5, Text, &[""], "members use --peer-key-file as client and as server"),
+    rejected("peer-client-cert-file", SINCE_5, Text, &[""], "members use --peer-cert-file for both outgoing and incoming peer connections"),
+    rejected("peer-client-key-file", SINCE_5, Text, &[""], "members use --peer-key-file for both outgoing and incoming peer connections"),
     supported("peer-crl-file", ALL, Text),
     rejected("peer-cert-allowed-cn", ALL, List, &[""], SEPARATE_CA_ADVICE),
     rejected("peer-cert-allowed-hostname", ALL, List, &[""], SEPARATE_CA_ADVICE),
@@ -36,8 +35,8 @@ pub(super) const FLAGS: &[FlagDefinition] = &[
     supported("cipher-suites", ALL, List),
     supported("tls-min-version", SINCE_5, Text),
     supported("tls-max-version", SINCE_5, Text),
-    rejected("ca-file", BEFORE_4, Text, &[""], "give --trusted-ca-file and --client-cert-auth"),
-    rejected("peer-ca-file", BEFORE_4, Text, &[""], "give --peer-trusted-ca-file"),
+    rejected("ca-file", BEFORE_4, Text, &[""], "use --trusted-ca-file and --client-cert-auth"),
+    rejected("peer-ca-file", BEFORE_4, Text, &[""], "use --peer-trusted-ca-file"),
     supported("auth-token", ALL, Text),
     supported("auth-token-ttl", ALL, Count),
     supported("bcrypt-cost", ALL, Count),

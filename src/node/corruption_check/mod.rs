@@ -80,7 +80,7 @@ impl CorruptionChecker {
             tracing::error!(
                 member = format!("{id:016x}"),
                 index = reports.index,
-                "member's data differs from that of other members: raising the CORRUPT alarm"
+                "a member's data differs from that of other members: raising the CORRUPT alarm"
             );
             let deadline = Instant::now() + self.node.config().request_timeout();
             if let Err(reason) = self.node.raise_alarm(id, alarm, deadline).await {

@@ -46,7 +46,9 @@ impl EventLoop {
         let mut entry = Entry::default();
         entry.set_entry_type(EntryType::EntryConfChangeV2);
         let data = change.write_to_bytes();
-        entry.data = data.expect("a small message always encodes").into();
+        entry.data = data
+            .expect("encoding a small ConfChangeV2 message cannot fail")
+            .into();
         let mut message = Message::default();
         message.set_msg_type(MessageType::MsgPropose);
         message.from = self.raft.raft.id;

@@ -79,7 +79,7 @@ pub async fn confirm_first_start(
         names.sort_unstable();
         let names = names.join(", ");
         let text = format!(
-            "this member has no data, and waits for {missing} of {names} to say whether they know it"
+            "this member has no data, and waits for {missing} of the peers {names} to confirm that it has not run before"
         );
         if text != last_status {
             on_wait(&text);

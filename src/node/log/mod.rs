@@ -287,7 +287,7 @@ impl raft::Storage for RaftLogStore {
         }
         assert!(
             high <= self.last_index + 1,
-            "raft requests only stored entries"
+            "raft must not request entries beyond the end of the stored log"
         );
         match self.read(low, high, max_size.into().unwrap_or(u64::MAX)) {
             Ok(entries) => Ok(entries),
@@ -363,7 +363,7 @@ impl LogTailCache {
             let newest = self
                 .entries
                 .pop_back()
-                .expect("the loop condition found an entry");
+                .expect("the cache is not empty, as the loop condition has just checked");
             self.bytes -= encoded_size(&newest);
         }
     }
@@ -377,7 +377,7 @@ impl LogTailCache {
             let oldest = self
                 .entries
                 .pop_front()
-                .expect("the loop condition found an entry");
+                .expect("the cache is not empty, as the loop condition has just checked");
             self.bytes -= encoded_size(&oldest);
         }
     }

@@ -33,7 +33,7 @@ impl PeerConnectionLog {
                 self.warn_once(
                     peer,
                     end.message().to_owned(),
-                    "peer rejects this member, trying again",
+                    "peer rejects this member's messages, trying again",
                 );
             }
             _ => self.unreachable(

@@ -26,9 +26,9 @@ pub(in crate::node) enum SnapshotTransferError {
     Storage(#[from] StorageError),
     #[error("the receiver rejected the snapshot")]
     Refused,
-    #[error("the receiver requested part {0}, which does not exist")]
+    #[error("the receiver requested snapshot part {0}, which does not exist")]
     NoSuchPart(u64),
-    #[error("the receiver keeps requesting the same parts")]
+    #[error("the receiver keeps requesting the same snapshot parts")]
     NoProgress,
 }
 

@@ -33,7 +33,7 @@ impl SimNetworkLink {
     pub(super) fn new(bytes_per_second: u64) -> SimNetworkLink {
         assert!(
             bytes_per_second > 0,
-            "the bandwidth of a link must be positive"
+            "the bandwidth of a simulated network link must be positive"
         );
         SimNetworkLink {
             bytes_per_second,

@@ -38,7 +38,8 @@ impl SimFileContent {
         let within =
             usize::try_from(rng.below(len as u64)).expect("the offset is less than the block size");
         // The mask is never 0, so the byte always changes.
-        let bits = u8::try_from(rng.below(255) + 1).expect("the mask is between 1 and 255");
+        let bits = u8::try_from(rng.below(255) + 1)
+            .expect("the XOR mask is between 1 and 255, so it fits in u8");
         self.durable[start + within] ^= bits;
         if let Some(byte) = self.visible.get_mut(start + within) {
             *byte ^= bits;

@@ -134,7 +134,7 @@ fn reject_blank(backend: &FileBackend) -> io::Result<()> {
         return Ok(());
     }
     let message = format!(
-        "the file has {len} bytes and begins with zeros, so its contents are lost; restore it, or {REPLACE}"
+        "the file has {len} bytes and begins with zeros, so its contents are lost; restore the file, or {REPLACE}"
     );
     Err(io::Error::new(io::ErrorKind::InvalidData, message))
 }

@@ -544,7 +544,7 @@ impl SimDiskState {
     fn make_durable(&mut self, until: u64) {
         while self.first_sealed < until {
             let sealed = self.sealed.pop_front().expect(
-                "only this loop and a crash, which changes the epoch, remove sealed changes",
+                "a pending disk change is removed only by this loop or by a crash, and no crash has happened",
             );
             self.first_sealed += 1;
             let (file, mut batch) = match sealed {

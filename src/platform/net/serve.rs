@@ -138,7 +138,10 @@ impl OpenConnections {
             .is_err()
         {
             let connections = all_closed.sender_strong_count();
-            tracing::info!(connections, "closing connections with open calls");
+            tracing::info!(
+                connections,
+                "shutdown grace period expired, closing connections that still have open calls"
+            );
         }
     }
 }

@@ -38,7 +38,9 @@ fn file_error(path: &Path, cause: impl Display) -> TlsError {
     let cause = cause.to_string();
     // The message from rustls refers to a peer's certificate and suggests no fix.
     let cause = match cause.contains("UnsupportedCertVersion") {
-        true => "X.509 version 1 is not supported; a certificate with extensions has version 3",
+        true => {
+            "X.509 version 1 certificates are not supported; use a version 3 certificate (one with extensions)"
+        }
         false => &cause,
     };
     TlsError(format!("{}: {cause}", path.display()))
@@ -197,7 +199,7 @@ fn verifier_error(cause: VerifierBuilderError, revoked: &Path, error_path: &Path
         VerifierBuilderError::InvalidCrl(_) => file_error(
             revoked,
             format!(
-                "{cause}; it must have version 2, which `openssl ca` writes if its configuration has a `crlnumber`"
+                "{cause}; the CRL must have version 2, which `openssl ca` writes if its configuration has a `crlnumber`"
             ),
         ),
         _ => file_error(error_path, cause),
@@ -250,7 +252,7 @@ fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
     let read = CertificateDer::pem_file_iter(path).and_then(Iterator::collect);
     let certificates: Vec<_> = read.map_err(|cause| file_error(path, cause))?;
     if certificates.is_empty() {
-        return Err(file_error(path, "no certificate in it"));
+        return Err(file_error(path, "the file contains no certificate"));
     }
     Ok(certificates)
 }
@@ -334,7 +336,9 @@ impl<C> ReloadingTlsConfig<C> {
             .unwrap_or_else(PoisonError::into_inner);
         match loaded {
             Ok(config) => *last = Arc::new(config),
-            Err(error) => tracing::warn!(%error, "certificates cannot be read again"),
+            Err(error) => {
+                tracing::warn!(%error, "cannot reload the TLS certificates, using the previous ones")
+            }
         }
         Arc::clone(&last)
     }

@@ -84,7 +84,10 @@ impl SimClock {
     pub(super) fn wall(&self) -> SystemTime {
         let elapsed = self.elapsed();
         let state = self.state();
-        let began = state.anchor.expect("elapsed() has set the anchor").began;
+        let began = state
+            .anchor
+            .expect("the preceding call of elapsed() has initialised `anchor`")
+            .began;
         let shift = Duration::from_millis(state.offset_ms.unsigned_abs());
         let exact = began + elapsed;
         let shifted = if state.offset_ms < 0 {

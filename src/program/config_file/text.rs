@@ -23,7 +23,9 @@ pub(super) fn read(path: &Path) -> Result<String, String> {
     let read = File::open(path).and_then(|file| file.take(BYTES_MAX + 1).read_to_end(&mut bytes));
     read.map_err(|error| with_path(error.to_string()))?;
     if bytes.len() as u64 > BYTES_MAX {
-        return Err(with_path(format!("it has more than {BYTES_MAX} bytes")));
+        return Err(with_path(format!(
+            "the file is larger than {BYTES_MAX} bytes"
+        )));
     }
     decode(&bytes).map_err(|reason| with_path(reason.to_owned()))
 }
@@ -43,7 +45,7 @@ fn decode(bytes: &[u8]) -> Result<String, &'static str> {
 
 fn utf_8(bytes: &[u8]) -> Result<String, &'static str> {
     let text = String::from_utf8(bytes.to_vec());
-    text.map_err(|_| "it is not valid UTF-8 or UTF-16")
+    text.map_err(|_| "the file is not valid UTF-8 or UTF-16")
 }
 
 fn utf_16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, &'static str> {
@@ -51,6 +53,6 @@ fn utf_16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, &'static str
     let text: Result<String, _> = char::decode_utf16(pairs.iter().copied().map(unit)).collect();
     match text {
         Ok(text) if rest.is_empty() => Ok(text),
-        _ => Err("it looks like UTF-16 but is not valid UTF-16"),
+        _ => Err("the file looks like UTF-16 but is not valid UTF-16"),
     }
 }

@@ -62,7 +62,10 @@ pub(super) fn entries(text: &str) -> Result<Vec<YamlEntry>, YamlError> {
     }
     documents.retain(|(content, _)| *content != YamlValue::Null);
     if let Some((_, location)) = documents.get(1) {
-        return Err((*location, "a second document begins here".to_owned()));
+        return Err((
+            *location,
+            "the file must contain only one YAML document, but a second one begins here".to_owned(),
+        ));
     }
     match documents.pop() {
         None => Ok(Vec::new()),
@@ -119,7 +122,7 @@ impl<'t> YamlEventReader<'t> {
                 (_, span) => {
                     return Err((
                         span.start.into(),
-                        "a list may hold plain values only".to_owned(),
+                        "a YAML list may contain only scalar values".to_owned(),
                     ));
                 }
             }
@@ -134,7 +137,12 @@ impl<'t> YamlEventReader<'t> {
                 (Event::Scalar(key, ..), span) => {
                     (key.into_owned(), YamlLocation::from(span.start))
                 }
-                (_, span) => return Err((span.start.into(), "a key must be a name".to_owned())),
+                (_, span) => {
+                    return Err((
+                        span.start.into(),
+                        "a YAML key must be a scalar, such as a flag name".to_owned(),
+                    ));
+                }
             };
             if let Some(other) = entries.iter().find(|other| other.key == key) {
                 let reason = format!(

@@ -34,8 +34,10 @@ impl<'a> MirrorDestination<'a> {
             None => None,
             Some(kv) => {
                 let invalid_position = || {
-                    let text =
-                        format!("the key {key} does not hold a valid position for this mirror");
+                    let text = format!(
+                        "the key {key} does not hold a valid position for this mirror, which stores its progress \
+                         there; use --position to choose another key"
+                    );
                     MirrorError::Permanent(remote.with_endpoint(&text))
                 };
                 Some(MirrorPosition::from_json(&kv.value, prefix).ok_or_else(invalid_position)?)
@@ -83,7 +85,8 @@ impl<'a> MirrorDestination<'a> {
         if !response.succeeded {
             // A transaction of an abandoned attempt may have been applied late. The next attempt reads the position
             // that it wrote.
-            let text = "the position key was changed concurrently; is another mirror copying the same keys?";
+            let text = "the key that stores the mirror's progress (--position) was changed concurrently; is another mirror \
+             copying the same keys?";
             return Err(MirrorError::Transient(self.remote.with_endpoint(text)));
         }
         self.position_revision = response.header.unwrap_or_default().revision;

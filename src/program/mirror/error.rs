@@ -24,8 +24,7 @@ impl MirrorError {
             return MirrorError::Compacted;
         }
         if text.contains("too many operations in txn request") {
-            let hint =
-                "the cluster allows fewer operations in a transaction; use a lower --max-txn-ops";
+            let hint = "the transaction has more operations than the cluster allows; use a lower --max-txn-ops";
             return MirrorError::Permanent(with_endpoint(hint));
         }
         // Servers other than etcd, and etcd's peer ports, reject calls without a message.

@@ -67,7 +67,7 @@ impl MirrorSession<'_> {
             };
             let Some(response) = response else {
                 return Err(MirrorError::Transient(
-                    self.from.with_endpoint("the watch has ended"),
+                    self.from.with_endpoint("the watch stream was closed"),
                 ));
             };
             let response = response.map_err(|status| self.from.classify_error(&status))?;
@@ -133,7 +133,7 @@ impl MirrorSession<'_> {
         }
         let reason = match response.cancel_reason.as_str() {
             // etcd 3.4 sends no reason.
-            "" => "the watch was refused",
+            "" => "the server cancelled the watch without giving a reason",
             reason => reason,
         };
         let text = self.from.with_endpoint(reason);
@@ -151,7 +151,7 @@ async fn forward_responses(
 ) {
     loop {
         let response = stream.message().await.transpose();
-        let ended = || Err(Status::unavailable("the watch has ended"));
+        let ended = || Err(Status::unavailable("the watch stream was closed"));
         let response = response.unwrap_or_else(ended);
         let is_last = response.is_err();
         if sender.send(response).await.is_err() || is_last {

@@ -69,10 +69,11 @@ impl MirrorSession<'_> {
             return Ok(None);
         }
         let text = if was_reversed {
-            "its keys have since been mirrored back to --from and may have changed here after that; use \
-             --overwrite to make them equal to those of --from"
+            "the destination's keys have since been mirrored back to --from, and may have changed in the \
+             destination after that; use --overwrite to make them equal to those of --from"
         } else {
-            "it holds a copy of another cluster, or of a different history of the source; use --overwrite to start again"
+            "the destination holds a copy of another cluster, or of a different history of the source (as after a \
+             restore from a backup); use --overwrite to start again"
         };
         Err(MirrorError::Permanent(self.to.with_endpoint(text)))
     }

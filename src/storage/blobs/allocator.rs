@@ -69,7 +69,7 @@ impl BlobAllocator {
             let uses = &mut self.ref_counts[block];
             *uses = uses
                 .checked_sub(1)
-                .expect("a released blob was referenced before");
+                .expect("a blob is released only while its reference count is above zero");
             self.free += usize::from(*uses == 0);
         }
     }

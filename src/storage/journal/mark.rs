@@ -100,7 +100,7 @@ pub(super) fn describe_mismatch(
     let own = marks.iter().filter(|mark| mark.store_id == store.store_id);
     let marked = own.map(|mark| mark.generation).max();
     if marked.is_none() && !marks.is_empty() {
-        return "belongs to another store than";
+        return "belongs to a different store than";
     }
     // A record's transaction number can be read without knowing its checksum seed.
     let first = bytes.get(HEADER_BYTES..).and_then(|message| {

@@ -140,7 +140,10 @@ pub(in crate::storage) fn decode_token_key(row: &[u8]) -> Result<TokenKey, Stora
         Some((u64::from_be_bytes(*index), <[u8; 32]>::try_from(hash).ok()?))
     });
     let (index, prefix_hash) = parts.ok_or_else(|| {
-        StorageError::corrupt(format!("a token key has the invalid length {}", row.len()))
+        StorageError::corrupt(format!(
+            "a key in table `tokens` has the invalid length {}",
+            row.len()
+        ))
     })?;
     Ok(TokenKey { index, prefix_hash })
 }
@@ -203,7 +206,9 @@ pub(in crate::storage) fn decode_member(row: &[u8]) -> Result<MemberRecord, Stor
         peer_urls: member.peer_urls,
         client_urls: member.client_urls,
         role,
-        alarms: alarms.ok_or_else(|| StorageError::corrupt("a member has an unknown alarm"))?,
+        alarms: alarms.ok_or_else(|| {
+            StorageError::corrupt("a row of table `members` has an unknown alarm type")
+        })?,
     })
 }
 
@@ -259,7 +264,7 @@ pub(in crate::storage) fn decode_entry(index: u64, row: &[u8]) -> Result<Entry, 
         Ok(entry)
     } else {
         Err(StorageError::corrupt(format!(
-            "{} contains the wrong index {}",
+            "the row of {} holds an entry with a different index, {}",
             what(),
             entry.index
         )))

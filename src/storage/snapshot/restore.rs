@@ -57,7 +57,9 @@ impl Storage {
                 Ok::<_, RestoreError>(())
             },
         )?;
-        let meta = restored.ok_or(BackupError::Damaged("the state row is missing"))?;
+        let meta = restored.ok_or(BackupError::Damaged(
+            "the row with the state machine's metadata is missing",
+        ))?;
         self.install_restored(meta, members)?;
         Ok(())
     }

@@ -206,7 +206,7 @@ impl WriteTables<'_> {
         let (image, kv_bytes) = read?;
         if conf_state(&image.members) != *snapshot.get_conf_state() {
             return Err(StorageError::corrupt(
-                "the members in a snapshot's metadata differ from those in its state",
+                "the members in a snapshot's raft metadata differ from the members in its data",
             ));
         }
         self.kv_bytes.set(kv_bytes);
@@ -228,7 +228,7 @@ impl WriteTables<'_> {
         let meta = record::decode_meta(&state)?;
         if (meta.applied_index, meta.applied_term) != (snapshot.index, snapshot.term) {
             return Err(StorageError::corrupt(format!(
-                "a snapshot of index {} holds the state of index {}",
+                "a snapshot's raft metadata has index {}, but its data has applied index {}",
                 snapshot.index, meta.applied_index
             )));
         }
@@ -259,7 +259,9 @@ impl WriteTables<'_> {
         self.health.guard(|| {
             let staged = PanicGuard::new(self.transaction.open_table(STATE_STAGED)?);
             let row = redb::ReadableTable::get(&*staged, STATE_KEY)?;
-            let row = row.ok_or_else(|| StorageError::corrupt("a snapshot has no state row"))?;
+            let row = row.ok_or_else(|| {
+                StorageError::corrupt("a snapshot lacks the row with the state machine's metadata")
+            })?;
             Ok(verify_checksum(META, &STATE_KEY, row.value())?.to_vec())
         })
     }

@@ -290,7 +290,10 @@ impl<'t> WriteTables<'t> {
         let Some(first) = entries.first() else {
             return Ok(None);
         };
-        assert!(first.index <= last_index + 1, "the log has no gap");
+        assert!(
+            first.index <= last_index + 1,
+            "appended entries must not leave a gap in the raft log"
+        );
         self.health.guard(|| {
             let log = get_or_open(&mut self.log, LOG, self.transaction)?;
             let by_reference = should_journal_by_reference(entries);

@@ -63,7 +63,7 @@ impl Storage {
         };
         if first.index > last_index + 1 {
             return Err(StorageError::corrupt(format!(
-                "the journal continues at entry {}, but the log ends at {last_index}",
+                "the journal's next log entry has index {}, but the log in the store ends at index {last_index}",
                 first.index
             )));
         }

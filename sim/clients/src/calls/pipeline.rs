@@ -105,7 +105,7 @@ impl RecordingClient {
             if error.is_some() {
                 // The member may still have applied the later renewals, so their outcome is unknown.
                 responses = Err(Status::unknown(
-                    "the stream ended before this renewal was answered",
+                    "the keep-alive stream ended before this lease renewal got a response",
                 ));
             }
             if let Some(status) = error

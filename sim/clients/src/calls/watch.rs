@@ -155,7 +155,8 @@ async fn collect_events(
         }
         if response.watch_id == STREAM_WIDE_WATCH_ID {
             reply.responses.push(Reply {
-                count: i64::try_from(watched.changes.len()).expect("changes fit in memory"),
+                count: i64::try_from(watched.changes.len())
+                    .expect("the number of watch events fits in i64"),
                 ..reply::header(response.header.as_ref())
             });
         }

@@ -120,7 +120,7 @@ impl ClientRunner {
             && !expected.met_by(&completed.outcome)
         {
             let message = format!(
-                "client \"{}\", call {}: the scenario expects \"{}\" of {}, and it was {}",
+                "client \"{}\", call {}: the scenario expects the outcome \"{}\" for {}, but the call was {}",
                 self.caller.name(),
                 completed.number,
                 expected.name(),

@@ -42,7 +42,7 @@ pub enum ScenarioError {
     },
     /// No scenario has the requested name.
     #[error(
-        "there is no scenario \"{name}\"; did you mean \"{near}\"? The files in {} are the scenarios",
+        "there is no scenario \"{name}\"; did you mean \"{near}\"? See the directory {} for all scenarios",
         directory.display()
     )]
     Unknown {

@@ -50,7 +50,7 @@ impl<'de, Own: DeserializeOwned, Rest: DeserializeOwned> Visitor<'de> for SplitV
             .map_err(|error: toml::de::Error| A::Error::custom(error.message()))?;
         let rest = others.try_into().map_err(|error: toml::de::Error| {
             A::Error::custom(format!(
-                "{} (always allowed at the outermost level: {})",
+                "{} (a top-level step or fault may also have these fields: {})",
                 error.message(),
                 self.own.join(", ")
             ))

@@ -39,7 +39,7 @@ fn wrong_applied_index(
     let is_right = u64::try_from(reported).is_ok_and(|index| (least..=most).contains(&index));
     (!is_right).then(|| {
         format!(
-            "reported the applied index {reported}, but n{} must report between {least} and {most}",
+            "reported the applied index {reported}, but n{} must report an index between {least} and {most}",
             call.member
         )
     })
@@ -59,7 +59,8 @@ fn wrong_health(
     let applied = evidence.applied_indices.max_during(call);
     (is_healthy && applied < floor).then(|| {
         format!(
-            "reported n{} as ready at index {applied}, but it may not serve below index {floor}",
+            "reported n{} as ready at applied index {applied}, but that member must reach index {floor} before it \
+             serves requests",
             call.member
         )
     })
@@ -82,7 +83,7 @@ fn wrong_learner(evidence: &IndexedHistory<'_>, call: &ClientCall<'_>) -> Option
     }
     (!is_learner).then(|| {
         format!(
-            "was refused with the learner error, but n{} was a voter",
+            "was refused as not supported on a learner, but n{} was a voting member",
             call.member
         )
     })

@@ -61,7 +61,7 @@ impl RejectionChecker {
             }
             if refusal == Refusal::OldRevision && !call.has_jwt {
                 let sentence = format!(
-                    "{} was refused with `{}`, which is valid only for JWTs",
+                    "{} was refused with `{}`, an error that is correct only for a call with a JWT",
                     describe::call(call),
                     refusal.text()
                 );

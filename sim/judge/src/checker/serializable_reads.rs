@@ -40,13 +40,15 @@ pub(super) fn recheck(
         let calls = vec![number];
         if let Some(index) = found.get(&number) {
             let sentence = format!(
-                "{} matches the state at index {index}, which is allowed, but the member reported index {hint}",
+                "{} matches the state at index {index}, from which the member was allowed to serve it, but the \
+                 member reported serving it from index {hint}",
                 describe::call(call)
             );
             findings.undecided(violation.event, sentence, calls);
         } else if range.high >= next {
             let sentence = format!(
-                "{} may have read any index up to {}, but the replay stopped before index {next}",
+                "{} cannot be checked: it may have read the state at any index up to {}, but the log replay \
+                 stopped before index {next}",
                 describe::call(call),
                 range.high
             );

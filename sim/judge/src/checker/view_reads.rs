@@ -91,8 +91,8 @@ impl ReadViewChecker {
                 continue;
             }
             let sentence = format!(
-                "{} was served from index {}, but n{} had already served index {floor} or joined a cluster that \
-                 had reached it",
+                "{} was served from index {}, but n{} had already served index {floor}, or the cluster had already \
+                 reached that index when the member joined",
                 describe::call(call),
                 served.index,
                 served.member

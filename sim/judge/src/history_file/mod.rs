@@ -56,7 +56,7 @@ pub enum HistoryError {
     },
     /// The file has a newer format version than this program supports.
     #[error(
-        "{}:1:1: the file has format version {version}, this program reads up to {FORMAT_VERSION}",
+        "{}:1:1: the file has format version {version}, but this program supports only versions up to {FORMAT_VERSION}",
         file.display()
     )]
     TooNew {

@@ -106,7 +106,10 @@ fn corrupted_bytes_never_cause_a_panic() {
             match try_load(&damaged) {
                 None => rejected += 1,
                 Some(history) => {
-                    assert!(byte != 0 && byte != 0xff, "byte {at} is not text");
+                    assert!(
+                        byte != 0 && byte != 0xff,
+                        "a file with a non-text byte at offset {at} was accepted"
+                    );
                     assert!(crate::judgement::is_well_formed(&history), "byte {at}");
                     let _any = verdict_of(&history);
                 }

@@ -55,7 +55,9 @@ impl Keyspace {
             Operand::ModRevision(revision) => pair.mod_revision.cmp(revision),
             Operand::CreateRevision(revision) => pair.create_revision.cmp(revision),
             Operand::Lease(lease) => self.leases.of(&pair.key).cmp(lease),
-            Operand::Condition(_) => unreachable!("conditions do not nest"),
+            Operand::Condition(_) => {
+                unreachable!("a comparison's operand is never a nested `Condition`")
+            }
         };
         match relation {
             Relation::Equals => order.is_eq(),

@@ -125,7 +125,7 @@ impl TryFrom<SerialisedCompare> for Compare {
             (None, None, None, Some(operand)) => (Relation::Less, operand),
             _ => {
                 return Err(
-                    "a comparison has exactly one of `equals`, `differs`, `greater` and `less`",
+                    "a transaction comparison must have exactly one of `equals`, `differs`, `greater` and `less`",
                 );
             }
         };

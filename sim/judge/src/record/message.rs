@@ -86,14 +86,16 @@ impl TryFrom<SerialisedMessages> for Messages {
     type Error = &'static str;
 
     fn try_from(row: SerialisedMessages) -> Result<Messages, &'static str> {
-        const TIME_OUT_OF_RANGE: &str = "a message time is out of range";
+        const TIME_OUT_OF_RANGE: &str = "a raft message's send or arrival time is out of range";
         let SerialisedMessages(from, to, kind, term, index, entries, commit, values) = row;
         let mut sent = Vec::with_capacity(values.len() / 2);
         let mut at: u64 = 0;
         let mut values = values.into_iter();
         while let Some(after) = values.next() {
             let (MessageTimeOrLoss::Time(after), Some(end)) = (after, values.next()) else {
-                return Err("each message needs two values, and the first must be a time");
+                return Err(
+                    "each raft message needs two values: its send time, then its latency or why it was lost",
+                );
             };
             at = at.checked_add(after).ok_or(TIME_OUT_OF_RANGE)?;
             let end = match end {

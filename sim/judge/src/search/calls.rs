@@ -150,9 +150,9 @@ fn ensure_supported(
     auto_compacts: bool,
 ) -> Result<(), UnsupportedCall> {
     let reason = if op.is_about_leases() {
-        "is about leases, whose expiry clients cannot see"
+        "involves a lease, and clients cannot see when a lease expires"
     } else if let Op::Watch { .. } = op {
-        "is a watch, whose response spans many states"
+        "is a watch, which the linearization search does not support"
     } else if op.is_maintenance() && op.is_local() {
         "reports the state of one member, which the search does not track"
     } else if op.has_options() {
@@ -229,7 +229,7 @@ fn classify_outcome<'h>(
             Some(refusal) => CallResult::Refused(refusal),
             None => {
                 let sentence = format!(
-                    "call {} ({} {}) was refused with `{}`, which the model does not know",
+                    "call {} ({} {}) was refused with `{}`, an error that the checker's model does not know",
                     call.number,
                     call.client,
                     words::describe_op(call.op),

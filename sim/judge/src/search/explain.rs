@@ -82,7 +82,7 @@ fn list_counterexample(
     let mut lines = vec![match (count, minimised.is_minimal) {
         (1, _) => "1 call has an impossible response:".to_owned(),
         (_, true) => format!(
-            "no order explains the answers of these {count} calls; without any one of them, there is one:"
+            "no order explains the answers of these {count} calls; removing any one call makes a valid order possible:"
         ),
         (_, false) => format!("{count} calls cannot be put in order:"),
     }];
@@ -97,7 +97,7 @@ fn list_counterexample(
     }
     let logins: Vec<usize> = minimised.logins.iter().copied().take(LISTED_MAX).collect();
     if !logins.is_empty() {
-        lines.push("they used the tokens of:".to_owned());
+        lines.push("these calls used the tokens of the following logins:".to_owned());
         lines.extend(list(logins));
     }
     lines
@@ -117,7 +117,7 @@ fn diagnose_contradiction(
             describe_call(&calls[*second])
         ),
         ResponseContradiction::Backwards { first, second } => format!(
-            "by its revision, {} comes after {}, but it returned before that call was sent",
+            "the revisions put {} after {}, but the former returned before the latter was sent",
             describe_call(&calls[*second]),
             describe_call(&calls[*first])
         ),
@@ -126,7 +126,7 @@ fn diagnose_contradiction(
             key,
             revision,
         } => format!(
-            "{} returned {} at revision {revision}, which no call can have written",
+            "{} returned key {} with mod revision {revision}, which no call can have written",
             describe_call(&calls[*reader]),
             key.escape_debug()
         ),
@@ -158,7 +158,10 @@ fn diagnose_failed_search(
             .into_iter()
             .map(|text| format!("  {text}")),
     );
-    lines.push(format!("  no place for call {}: {what}", next.number));
+    lines.push(format!(
+        "  call {} cannot come next in the order: {what}",
+        next.number
+    ));
     (property, what, lines)
 }
 
@@ -200,7 +203,7 @@ fn longest_prefix(calls: &[ObservedCall<'_>], shown: &BTreeSet<usize>) -> Option
 
 fn describe_prefix(calls: &[ObservedCall<'_>], deepest: &[usize], set: &BTreeSet<usize>) -> String {
     if deepest.is_empty() {
-        return "none of these calls can come first".to_owned();
+        return "none of these calls can be the first of a valid order".to_owned();
     }
     let names: Vec<String> = deepest
         .iter()
@@ -257,7 +260,7 @@ fn classify_violation(
     let what = match (next.result, expected) {
         (CallResult::Done(_), Ok(())) => {
             format!(
-                "{name} returned {response}, which is wrong at every position that the other calls allow"
+                "{name} returned {response}, which is wrong at every possible position in the order of calls"
             )
         }
         _ => format!("{name} returned {response}, but should have been {expected_text}"),

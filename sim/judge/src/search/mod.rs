@@ -102,7 +102,7 @@ pub fn find_order(history: &History, budget: Budget) -> SearchOutcome {
     SearchOutcome::Misfit {
         call: calls[read].number,
         sentence: format!(
-            "{} shows no state that its member can have had, given the order found for the other calls",
+            "{} matches no state that its member can have had, given the order found for the other calls",
             explain::describe_call(&calls[read])
         ),
     }

@@ -53,7 +53,7 @@ pub(crate) fn check_client_only(history: &History) -> Verdict {
         SearchOutcome::Misfit { call, sentence } => undecided("P4", sentence, vec![call]),
         SearchOutcome::Open { ordered, required } => {
             let sentence = format!(
-                "the search ran out of budget after ordering at most {ordered} of {required} calls"
+                "the linearization search hit its work limit; it ordered at most {ordered} of {required} calls"
             );
             undecided("search", sentence, Vec::new())
         }
@@ -136,7 +136,7 @@ fn annotate_violation(history: &History, mut verdict: Verdict) -> Verdict {
                 );
             }
             verdict.explanation.push(
-                "only the members' logs show this: the responses have a valid order, since serializable reads may be stale"
+                "only the members' logs show this violation: clients cannot see it, since serializable reads may be stale"
                     .to_owned(),
             );
         }

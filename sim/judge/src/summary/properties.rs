@@ -27,9 +27,9 @@ const PROPERTIES: &[PropertyDescription] = &[
     },
     PropertyDescription {
         id: "P1",
-        name: "decision in log order",
-        headline: "a log entry was decided wrongly",
-        rule: "every member decides a call by the state at the call's log position",
+        name: "auth decisions in log order",
+        headline: "a log entry was wrongly accepted or rejected",
+        rule: "every member accepts or rejects a call according to the state at the call's log index",
     },
     PropertyDescription {
         id: "P2",
@@ -46,13 +46,13 @@ const PROPERTIES: &[PropertyDescription] = &[
     PropertyDescription {
         id: "P4",
         name: "serializable reads",
-        headline: "a member answered from a wrong state",
-        rule: "a member answers from one state that it had, and never from an older one than before",
+        headline: "a member served a read from an impossible or outdated state",
+        rule: "a member serves each read from a single state, never older than one that it served before",
     },
     PropertyDescription {
         id: "P5",
         name: "login",
-        headline: "a login was decided wrongly",
+        headline: "a login was wrongly accepted or rejected",
         rule: "a login succeeds only with a correct password and is refused only with a wrong one",
     },
     PropertyDescription {
@@ -71,7 +71,7 @@ const PROPERTIES: &[PropertyDescription] = &[
         id: "P8",
         name: "caller identity",
         headline: "a log entry names the wrong caller",
-        rule: "a log entry acts for the user whose token the call presented",
+        rule: "a log entry is executed as the user whose token the call presented",
     },
     PropertyDescription {
         id: "P9",
@@ -82,8 +82,8 @@ const PROPERTIES: &[PropertyDescription] = &[
     PropertyDescription {
         id: "P10",
         name: "derived data",
-        headline: "derived data is out of date",
-        rule: "data derived from users and roles equals the result of deriving it again",
+        headline: "in-memory data derived from the stored state is out of date",
+        rule: "data derived from users and roles always equals the result of rebuilding it from scratch",
     },
     PropertyDescription {
         id: "P11",
@@ -100,19 +100,19 @@ const PROPERTIES: &[PropertyDescription] = &[
     PropertyDescription {
         id: "P13",
         name: "watch permissions",
-        headline: "a watch was authorised wrongly",
+        headline: "a watch was wrongly allowed, denied or cancelled",
         rule: "a watch delivers events exactly as long as its caller has permission",
     },
     PropertyDescription {
         id: "P14",
         name: "key ranges",
-        headline: "a key range was checked wrongly",
-        rule: "a request is allowed exactly if every key in its range is allowed",
+        headline: "the permission check on a key range gave the wrong result",
+        rule: "a request is allowed if and only if the caller may access every key in its range",
     },
     PropertyDescription {
         id: "P15",
         name: "name reuse",
-        headline: "a reused name inherited access",
+        headline: "a new user or role inherited access from a deleted one of the same name",
         rule: "a new user or role inherits nothing from an earlier one of the same name",
     },
     PropertyDescription {
@@ -124,20 +124,20 @@ const PROPERTIES: &[PropertyDescription] = &[
     PropertyDescription {
         id: "P17",
         name: "liveness and expiry",
-        headline: "progress or expiry was not on time",
+        headline: "the cluster did not recover in time, or something expired too early or too late",
         rule: "the cluster recovers after faults, and tokens, leases and old revisions expire on time",
     },
     PropertyDescription {
         id: "P18",
         name: "unrelated auth changes",
-        headline: "an unrelated auth change disturbed a request",
-        rule: "a change to other users or roles causes no refusal",
+        headline: "a request failed because of an unrelated auth change",
+        rule: "no request is rejected because other users or roles have changed",
     },
     PropertyDescription {
         id: "P19",
         name: "locks and elections",
         headline: "a lock or election misbehaved",
-        rule: "one permitted client at a time holds a lock or leads, and a client that leaves keeps no key",
+        rule: "one authorised client at a time holds a lock or leads; a client that gives up leaves no queue key",
     },
     PropertyDescription {
         id: "P20",
@@ -161,7 +161,7 @@ const PROPERTIES: &[PropertyDescription] = &[
         id: "P23",
         name: "maintenance without elections",
         headline: "maintenance caused an election",
-        rule: "compaction and the defragmentation of a follower cause no election",
+        rule: "neither a compaction nor defragmenting a follower causes a leader election",
     },
     PropertyDescription {
         id: "scenario",

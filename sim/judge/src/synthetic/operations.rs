@@ -211,7 +211,8 @@ impl SyntheticWorkload {
 
 /// Returns a random index below `length`, which must be at least 1.
 pub(super) fn index_below(rng: &mut Rng, length: usize) -> usize {
-    usize::try_from(rng.below(length as u64)).expect("a number below a length fits in usize")
+    usize::try_from(rng.below(length as u64))
+        .expect("a random index below a slice's length fits in usize")
 }
 
 /// Returns a random element of `choices`, which must not be empty.
@@ -228,7 +229,7 @@ pub(super) fn choose_weighted<T: Copy>(rng: &mut Rng, choices: &[(u64, T)]) -> T
         }
         rest -= weight;
     }
-    unreachable!("the number is below the sum of the weights")
+    unreachable!("the random number is below the sum of the weights, so one choice matches")
 }
 
 /// Returns the key and the range end that cover all keys under `/<role>/`.

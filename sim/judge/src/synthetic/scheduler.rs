@@ -215,7 +215,10 @@ impl CallScheduler<'_> {
         };
         let call = &self.calls[&number];
         if call.stage == CallProcessingStage::Answered {
-            let call = self.calls.remove(&number).expect("the call was just found");
+            let call = self
+                .calls
+                .remove(&number)
+                .expect("the call was looked up in `calls` just above");
             self.respond(client, call);
         } else if call.is_lost {
             self.cluster.recorder.push_return(number, None);

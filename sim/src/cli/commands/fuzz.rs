@@ -60,7 +60,7 @@ impl FuzzArgs {
             let (file, backup) = ResultsFile::create(&path)?;
             if let Some(backup) = backup {
                 let note = format!(
-                    "saved the results of an earlier session as {}",
+                    "saved the results of an earlier fuzz session as {}",
                     backup.display()
                 );
                 report.warn(&note, ExitStatus::Expected);
@@ -72,7 +72,7 @@ impl FuzzArgs {
         runs.truncate(seeds.count);
         if let Some(other) = runs.iter().find(|run| run.commit() != COMMIT) {
             let problem = format!(
-                "{} has the results of commit {}, and this is {}: start again without --resume",
+                "{} has the results of commit {}, but this build is from commit {}: start again without --resume",
                 path.display(),
                 other.commit().unwrap_or("unknown"),
                 COMMIT.unwrap_or("unknown")

@@ -140,7 +140,7 @@ fn summarise_histories(
     let files = files_with_suffix(directory, ".jsonl")?;
     if files.is_empty() {
         let problem = format!(
-            "{}: neither results of `fuzz` nor histories in it",
+            "{}: the directory contains neither `fuzz` results nor history files",
             directory.display()
         );
         return Err(CommandError::Usage(problem));
@@ -216,7 +216,10 @@ fn summarise_directory(
     }
     // Unreached coverage points do not indicate a server bug, only that too little was tested.
     if !missed.is_empty() && args.format == OutputFormat::Text {
-        writeln!(out, "undecided: no run reached the marks above")?;
+        writeln!(
+            out,
+            "undecided: no run reached the coverage points listed above"
+        )?;
     }
     Ok(if missed.is_empty() {
         exit

@@ -76,7 +76,10 @@ fn export_to(
             }
             Err(_) if fs::read(&file).is_ok_and(|existing| existing == text.as_bytes()) => {}
             Err(error) => {
-                let problem = format!("{}, and has different contents", with_path(&file)(error));
+                let problem = format!(
+                    "{}; it differs from the scenario to export and was not overwritten",
+                    with_path(&file)(error)
+                );
                 return Err(CommandError::Usage(problem));
             }
         }

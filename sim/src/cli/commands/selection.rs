@@ -48,7 +48,7 @@ pub(crate) fn select_plan(plan_args: &PlanArgs) -> Result<SelectedPlan, CommandE
                 && !Path::new(&plan_args.what).exists() =>
         {
             usage(&format!(
-                "\"{}\" is neither a file nor a seed, 0 to {}: {problem}",
+                "\"{}\" is neither a file nor a seed (a number from 0 to {}): {problem}",
                 plan_args.what,
                 u64::MAX
             ))

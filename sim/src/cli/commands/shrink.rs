@@ -60,7 +60,9 @@ pub(crate) fn execute(
 ) -> Result<ExitStatus, CommandError> {
     let (plan, seed) = match select_plan(plan_args)? {
         SelectedPlan::Scenarios(scenarios, seed) => {
-            let scenario = scenarios.first().expect("one file gives one plan");
+            let scenario = scenarios
+                .first()
+                .expect("a plan file contains exactly one plan");
             (Arc::clone(&scenario.plan), seed.unwrap_or(1))
         }
         SelectedPlan::Generated(profile, seed) => (Arc::new(fuzz::plan(profile, seed)), seed),
@@ -69,8 +71,7 @@ pub(crate) fn execute(
         [] => None,
         [bug] => Some(bug),
         _ => {
-            let problem =
-                "--bug selects several variants, but shrink needs exactly one: use SLUG/x";
+            let problem = "--bug selects several variants of a planted bug, but `shrink` needs exactly one: name it as --bug SLUG/VARIANT";
             return Err(CommandError::Usage(problem.to_owned()));
         }
     };
@@ -78,7 +79,7 @@ pub(crate) fn execute(
     if !can_shrink(&run) {
         let verdict = &run.verdict;
         let problem = format!(
-            "{} seed {seed} does not fail, so there is nothing to reduce: {verdict}",
+            "{} seed {seed} does not fail, so there is nothing to minimise: {verdict}",
             plan.name
         );
         return Err(CommandError::Usage(problem));
@@ -185,7 +186,7 @@ impl MinimisationSummary {
     pub(crate) fn text(&self, args: &ValidatedArgs) -> String {
         let bug = self.bug.map(|slug| format!(" --bug {slug}"));
         format!(
-            "{}: {} steps reduced to {} steps and {} fault(s), in {} runs and {:.1} s\n    {}\n    again: {} replay {}{}",
+            "{}: {} steps reduced to {} steps and {} fault(s), in {} runs and {:.1} s\n    {}\n    to reproduce: {} replay {}{}",
             self.scenario,
             self.steps,
             self.shrunk_ops,

@@ -29,13 +29,13 @@ struct ChildProcessConfig {
 
 const CHILD_CONFIGS: [ChildProcessConfig; 2] = [
     ChildProcessConfig {
-        name: "one job, no log",
+        name: "one run at a time, no logging",
         jobs: "1",
         log: "off",
         backwards: false,
     },
     ChildProcessConfig {
-        name: "two jobs, full log, backwards",
+        name: "two runs at a time, full logging, reverse order",
         jobs: "2",
         log: "gatehouse=trace,trace",
         backwards: true,
@@ -94,7 +94,8 @@ pub(crate) fn execute(
     if first.len() != second.len() || first.is_empty() {
         let (one, other) = (first.len(), second.len());
         return Err(CommandError::Usage(format!(
-            "one process reported {one} runs and the other {other}; use `run` to investigate"
+            "cannot compare the two child processes: one reported {one} runs and the other {other}; use the `run` \
+             command to investigate"
         )));
     }
     if args.format == OutputFormat::Text {
@@ -264,13 +265,13 @@ fn print_first_difference(
     if equal == one.len() && equal == other.len() {
         writeln!(
             out,
-            "    rerun on its own, the traces match: the run depends on earlier or concurrent runs"
+            "    the traces match when this run is repeated alone, so it is affected by earlier or concurrent runs"
         )?;
         return Ok(());
     }
     writeln!(
         out,
-        "    rerun on its own, the traces diverge after {equal} lines:"
+        "    when this run is repeated alone, the two traces diverge after {equal} lines:"
     )?;
     for line in &one[equal.saturating_sub(CONTEXT_LINES)..equal] {
         writeln!(out, "      both  {line}")?;

@@ -98,8 +98,8 @@ impl SimulatedCluster {
     pub(crate) fn fill_disk(&self, member: u64, free_bytes: u64) {
         self.recorder
             .fault(format!("disk of n{member} full but for {free_bytes} bytes"));
-        let free_bytes =
-            usize::try_from(free_bytes).expect("a validated plan leaves at most 1 GiB free");
+        let free_bytes = usize::try_from(free_bytes)
+            .expect("a validated plan sets a disk's free space to at most 1 GiB");
         self.machine(member).disk().set_room(Some(free_bytes));
     }
 

@@ -255,7 +255,7 @@ impl SimulatedCluster {
     /// Stops dropping, duplicating and delaying individual raft messages.
     #[expect(
         clippy::unused_self,
-        reason = "the thread-local hook belongs to this cluster"
+        reason = "the message faults are thread-local state, but they belong to this cluster"
     )]
     pub(crate) fn clear_message_faults(&self) {
         gatehouse::message_hooks::decide(None);

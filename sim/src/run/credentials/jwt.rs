@@ -25,7 +25,8 @@ const UNTRUSTED_SECRET: &[u8] = b"somebody else's";
 
 /// Panic message for loading the JWT signing keys and for signing with them. Neither can fail: a validated plan names a
 /// supported signing method, and the keys are constants.
-const KEYS_ARE_VALID: &str = "the built-in keys support every signing method that a plan may name";
+const KEYS_ARE_VALID: &str =
+    "the built-in JWT keys support every signing method that a plan may name";
 
 /// Returns the private and the public key for a signing method. HMAC methods have no public key.
 fn keys(method: &str) -> (&'static [u8], Option<&'static [u8]>) {

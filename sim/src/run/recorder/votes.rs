@@ -29,7 +29,8 @@ impl VoteTracker {
             && (term < voted_in || term == voted_in && candidate != voted_for)
         {
             self.first_lost_vote.get_or_insert(format!(
-                "n{member} lost a vote: it voted in term {voted_in}, but restarted at {} in term {term} without that vote", seconds(at_us)
+                "n{member} forgot its raft vote: it voted in term {voted_in}, but restarted at {} in term {term} \
+                 without that vote", seconds(at_us)
             ));
         }
     }

@@ -56,8 +56,8 @@ async fn handle_request(
     }
     let State(JsonGatewayState { api, services }) = gateway;
     if api.uses_certificate_identity() && request.extensions().get::<CommonName>().is_some() {
-        let text = "a client certificate with a CN cannot authenticate requests over HTTP: use a certificate without a CN, \
-         and a token\n";
+        let text = "a client certificate with a common name (CN) cannot authenticate requests over HTTP: send an auth token, \
+         and use a certificate without a CN\n";
         return plain(StatusCode::BAD_REQUEST, text);
     }
     let bytes_max = body::bytes_max(api.request_bytes_max());

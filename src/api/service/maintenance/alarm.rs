@@ -83,7 +83,7 @@ impl Api {
             tracing::warn!(
                 bytes = status.db_size_in_use,
                 quota = config.quota_bytes,
-                "out of space: compact, then disarm the alarm"
+                "the store has reached its quota and rejects writes that add data: compact, then disarm the NOSPACE alarm"
             );
             let raised = self.node.raise_alarm(id, Alarm::NoSpace, call.deadline());
             // If the proposal is lost, the next rejected write raises the alarm again.

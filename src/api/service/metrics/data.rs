@@ -39,7 +39,7 @@ impl Api {
         );
         page.gauge(
             "etcd_server_quota_backend_bytes",
-            "Maximum size of all keys and values, including old versions.",
+            "Storage quota: maximum size of all keys and values, including old versions.",
             self.node.config().quota_bytes as f64,
         );
     }
@@ -50,10 +50,14 @@ impl Api {
             ("put", "Keys that were written.", &entries.puts),
             (
                 "delete",
-                "Deletions, of a key or a range.",
+                "Number of delete operations on a key or a key range.",
                 &entries.deletions,
             ),
-            ("range", "Reads of a key or a range.", &entries.ranges),
+            (
+                "range",
+                "Number of read operations on a key or a key range.",
+                &entries.ranges,
+            ),
             (
                 "txn",
                 "Transactions with more than one operation.",
@@ -108,7 +112,7 @@ impl Api {
         );
         page.gauge(
             "etcd_debugging_mvcc_pending_events_total",
-            "Events that are queued for watches.",
+            "Number of events that are waiting to be sent to watches.",
             watch_counts.pending as f64,
         );
         page.counter(

@@ -9,7 +9,7 @@ impl Api {
         let started = METHODS.into_iter().zip(self.calls.started());
         page.counters(
             "grpc_server_started_total",
-            "gRPC calls that have started.",
+            "Number of gRPC calls that have started.",
             started.map(|((service, method, kind), count)| {
                 let labels = labels([
                     ("grpc_method", method),
@@ -22,7 +22,7 @@ impl Api {
         let handled = METHODS.into_iter().zip(self.calls.handled());
         page.counters(
             "grpc_server_handled_total",
-            "gRPC calls that have completed, by status code.",
+            "Number of gRPC calls that have completed, by status code.",
             handled.flat_map(|((service, method, kind), counts)| {
                 let counts = CODES.into_iter().zip(counts);
                 counts.map(move |(code, count)| {

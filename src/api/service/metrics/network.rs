@@ -37,7 +37,7 @@ impl Api {
         );
         page.counters(
             "etcd_network_peer_sent_failures_total",
-            "Raft messages to a peer that were dropped.",
+            "Number of raft messages to a peer that were dropped.",
             each("To", |peer| &peer.lost),
         );
         page.histograms(
@@ -50,12 +50,12 @@ impl Api {
         let pair = |remote: &str| labels([("Local", &local), ("Remote", remote)]);
         page.gauges(
             "etcd_network_known_peers",
-            "Peers that this member sends messages to.",
+            "The peers that this member sends raft messages to.",
             peers.iter().map(|(id, _)| (pair(id), 1.0)),
         );
         page.gauges(
             "etcd_network_active_peers",
-            "Whether there is a connection to another member.",
+            "Whether this member is connected to the peer.",
             peers
                 .iter()
                 .map(|(id, peer)| (pair(id), f64::from(peer.is_connected()))),

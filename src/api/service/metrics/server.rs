@@ -11,7 +11,7 @@ impl Api {
         let has_leader = f64::from(status.leader != 0);
         page.gauge(
             "etcd_server_has_leader",
-            "Whether the member knows a leader.",
+            "Whether the member knows of a current leader.",
             has_leader,
         );
         page.gauge(
@@ -26,7 +26,7 @@ impl Api {
         );
         page.counter(
             "etcd_server_leader_changes_seen_total",
-            "Leader changes that the member has seen.",
+            "Number of leader changes that the member has seen.",
             metrics.leader_changes.get(),
         );
         page.gauge(
@@ -46,7 +46,7 @@ impl Api {
         );
         page.counter(
             "etcd_server_proposals_failed_total",
-            "Client proposals that ended without a result.",
+            "Number of client proposals that timed out or were abandoned without a result.",
             metrics.proposals.failed(),
         );
         page.counter(
@@ -76,13 +76,13 @@ impl Api {
         let id = format!("{:x}", self.node.member_id());
         page.gauges(
             "etcd_server_id",
-            "The member's id, as a label.",
+            "The member's id, given in a metric label.",
             [(labels([("server_id", &id)]), 1.0)],
         );
         let version = self.version().etcd();
         page.gauges(
             "etcd_server_version",
-            "The etcd release whose protocol this member implements, as a label.",
+            "The etcd release whose protocol this member implements, given in a metric label.",
             [(labels([("server_version", version)]), 1.0)],
         );
         // Omit the patch number, as etcd does.
@@ -90,7 +90,7 @@ impl Api {
         let minor = version.rsplit_once('.').map_or(version, |(minor, _)| minor);
         page.gauges(
             "etcd_cluster_version",
-            "The etcd release that all members support, as a label.",
+            "The etcd release that all members support, given in a metric label.",
             [(labels([("cluster_version", minor)]), 1.0)],
         );
     }
@@ -119,7 +119,7 @@ impl Api {
         };
         page.gauges(
             "etcd_server_healthcheck",
-            "Result of the last request to /livez or /readyz, for each check.",
+            "Latest result of each health check behind /livez and /readyz.",
             checks().map(|(kind, name, _, is_healthy)| {
                 let labels = labels([("name", name), ("type", kind)]);
                 (labels, f64::from(is_healthy))
@@ -127,7 +127,7 @@ impl Api {
         );
         page.counters(
             "etcd_server_healthchecks_total",
-            "Results of all requests to /livez and /readyz, for each check.",
+            "Number of successes and failures of each health check behind /livez and /readyz.",
             checks().flat_map(|(kind, name, results, _)| {
                 let statuses = [
                     ("success", &results.successes),

@@ -137,8 +137,8 @@ impl CommitRegisterFileInner {
 impl CommitRegisterFileState {
     fn write(&self, content: CommitRegisterSlot) -> io::Result<()> {
         let file = self.file.as_deref();
-        let mut file =
-            file.ok_or_else(|| io::Error::other("the register file has not been created yet"))?;
+        let mut file = file
+            .ok_or_else(|| io::Error::other("the commit counter file has not been created yet"))?;
         file.seek(SeekFrom::Start(self.next * SLOT_STRIDE))?;
         file.write_all(&content)
     }
@@ -157,7 +157,7 @@ fn replace(path: &Path, content: CommitRegisterSlot) -> io::Result<File> {
         file.seek(SeekFrom::Start(at * SLOT_STRIDE))?;
         let mut page = content.to_vec();
         page.resize(
-            usize::try_from(SLOT_STRIDE).expect("the slot stride fits in usize"),
+            usize::try_from(SLOT_STRIDE).expect("SLOT_STRIDE fits in usize"),
             0,
         );
         file.write_all(&page)?;

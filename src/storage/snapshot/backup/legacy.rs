@@ -53,7 +53,7 @@ impl<F: Read + Seek> LegacyBackupFile<F> {
     /// # Errors
     /// Returns a [`BackupError`] if the file is unreadable, damaged or has another format version.
     pub(super) fn open(file: F, length: u64) -> Result<LegacyBackupFile<F>, BackupError> {
-        const CUT_SHORT: BackupError = BackupError::Damaged("its end is missing");
+        const CUT_SHORT: BackupError = BackupError::Damaged("the end of the backup is missing");
         if length < HEADER_BYTES as u64 {
             return Err(CUT_SHORT);
         }
@@ -70,7 +70,9 @@ impl<F: Read + Seek> LegacyBackupFile<F> {
             return Err(CUT_SHORT);
         }
         if !matches(&mut file, length)? {
-            return Err(BackupError::Damaged("it does not match its checksum"));
+            return Err(BackupError::Damaged(
+                "the backup does not match its checksum",
+            ));
         }
         file.seek(SeekFrom::Start(HEADER_BYTES as u64))?;
         Ok(LegacyBackupFile {
@@ -88,8 +90,9 @@ impl<F: Read + Seek> LegacyBackupFile<F> {
     /// Returns a [`BackupError`] if the part is unreadable or invalid. A matching file checksum does not prove that the
     /// parts are valid.
     pub(super) fn rows(&mut self) -> Result<Option<Vec<EncodedSnapshotRow>>, BackupError> {
-        const INVALID_PART: BackupError =
-            BackupError::Damaged("a part has an invalid length, encoding, number or checksum");
+        const INVALID_PART: BackupError = BackupError::Damaged(
+            "a batch of rows has an invalid length, encoding, sequence number or checksum",
+        );
         if self.ended {
             return Ok(None);
         }
@@ -130,7 +133,9 @@ impl<F: Read + Seek> LegacyBackupFile<F> {
         }
         Ok(BackupStatus {
             hash: u32::try_from(self.checksum >> 32).expect("the upper half of a u64 fits in u32"),
-            revision: revision.ok_or(BackupError::Damaged("the state row is missing"))?,
+            revision: revision.ok_or(BackupError::Damaged(
+                "the row with the state machine's metadata is missing",
+            ))?,
             total_keys,
             total_size: self.length,
         })

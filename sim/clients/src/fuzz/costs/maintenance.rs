@@ -135,5 +135,5 @@ fn overwrite(rounds: u64) -> PlanStep {
 
 /// Returns the revision that an empty store reaches after `writes` writes.
 fn revision_after(writes: u64) -> i64 {
-    i64::try_from(writes).expect("a plan has few writes") + 1
+    i64::try_from(writes).expect("the number of writes in a plan fits in i64") + 1
 }

@@ -36,7 +36,8 @@ pub(in crate::fuzz) fn add_broad(setup: &[PlanStep], clients: &mut Vec<ClientSpe
         .iter()
         .filter(|step| matches!(step.op, Op::Put { .. }));
     // An empty store has revision 1.
-    let newest = 1 + i64::try_from(writes.count()).expect("a set-up is short");
+    let newest =
+        1 + i64::try_from(writes.count()).expect("the number of set-up writes fits in i64");
     let (user, pause, ops) = match rng.between(1, 5) {
         1 => ("root", 0, watches(newest)),
         2 => ("root", 300, around_a_compaction(newest, rng)),

@@ -18,7 +18,7 @@ impl Plan {
             let (listed, members) = (drifts.len(), self.cluster.members);
             return invalid(
                 field,
-                format!("lists {listed} clocks, but there are only {members} members"),
+                format!("lists {listed} clock drifts, but there are only {members} members"),
             );
         }
         drifts

@@ -77,7 +77,7 @@ impl Plan {
         if step.op != (Op::AuthStatus {}) {
             return invalid(
                 field,
-                "only allowed on auth-status, which returns the auth revision",
+                "only allowed on an auth-status step, because the JWT needs the auth revision from its response",
             );
         }
         if self.cluster.signed_tokens.is_none() {

@@ -29,7 +29,7 @@ impl Plan {
         }
         let members = self.cluster.members;
         let problem = format!(
-            "{count} disk-rot or disk-loss faults, but at most {max} of {members} members may lose their store"
+            "the plan has {count} disk-rot or disk-loss faults, but at most {max} of {members} members may lose their store"
         );
         invalid("fault", problem)
     }

@@ -45,7 +45,10 @@ impl Plan {
         if self.version != VERSION {
             return invalid(
                 "version",
-                format!("this build reads version {VERSION}, not {}", self.version),
+                format!(
+                    "this build supports only version {VERSION} of the plan format, not {}",
+                    self.version
+                ),
             );
         }
         name("name", &self.name)?;
@@ -96,7 +99,7 @@ impl Plan {
             return invalid(
                 "cluster.election_ms",
                 format!(
-                    "must be five heartbeats ({least}) to 60000, not {}",
+                    "must be between five heartbeat intervals ({least} ms) and 60000 ms, not {}",
                     cluster.election_ms
                 ),
             );
@@ -117,13 +120,16 @@ impl Plan {
         if clients > CLIENTS_MAX {
             return invalid(
                 "client",
-                format!("{clients} clients, the limit is {CLIENTS_MAX}"),
+                format!("the plan has {clients} clients, the limit is {CLIENTS_MAX}"),
             );
         }
         if self.faults.len() > FAULTS_MAX {
             return invalid(
                 "fault",
-                format!("{} faults, the limit is {FAULTS_MAX}", self.faults.len()),
+                format!(
+                    "the plan has {} faults, the limit is {FAULTS_MAX}",
+                    self.faults.len()
+                ),
             );
         }
         Ok(())
@@ -152,7 +158,7 @@ impl Plan {
         if tokens.ttl_ms < self.cluster.heartbeat_ms * TOKEN_TTL_HEARTBEATS_MIN {
             let least = self.cluster.heartbeat_ms * TOKEN_TTL_HEARTBEATS_MIN;
             let problem = format!(
-                "must be at least {TOKEN_TTL_HEARTBEATS_MIN} heartbeats ({least}), not {}",
+                "must be at least {TOKEN_TTL_HEARTBEATS_MIN} heartbeat intervals ({least} ms), not {}",
                 tokens.ttl_ms
             );
             return invalid("tokens.ttl_ms", problem);
@@ -182,7 +188,7 @@ impl Plan {
                 return invalid(
                     format!("{field}, name"),
                     format!(
-                        "unknown window \"{}\"; expected one of {names}",
+                        "unknown delay window \"{}\"; expected one of {names}",
                         window.name
                     ),
                 );
@@ -200,7 +206,7 @@ impl Plan {
                 let names = DelayWindow::ALL.map(DelayWindow::name).join(", ");
                 let marks = Mark::ALL.map(Mark::name).join(", ");
                 let problem = format!(
-                    "unknown window or coverage point \"{name}\"; expected one of {names}, {marks}"
+                    "unknown delay window or coverage point \"{name}\"; expected one of {names}, {marks}"
                 );
                 invalid("expect.marks", problem)
             }
@@ -311,7 +317,9 @@ impl Plan {
         if total > STEPS_MAX {
             return invalid(
                 "client, steps",
-                format!("{total} steps with repetitions, the limit is {STEPS_MAX}"),
+                format!(
+                    "the plan has {total} steps including repetitions, the limit is {STEPS_MAX}"
+                ),
             );
         }
         Ok(())
@@ -343,7 +351,7 @@ impl Plan {
         if when.anonymous && (when.session.is_some() || when.use_token_of.is_some()) {
             return invalid(
                 format!("{field}, anonymous"),
-                "cannot be used with session or use_token_of",
+                "cannot be combined with `session` or `use_token_of` in one step",
             );
         }
         let is_login = matches!(step.op, Op::Login { .. });
@@ -359,7 +367,7 @@ impl Plan {
             }
         }
         if when.session.is_some() && when.use_token_of.is_some() {
-            let problem = "cannot be used with session";
+            let problem = "cannot be combined with `session` in one step";
             return invalid(format!("{field}, use_token_of"), problem);
         }
         self.check_target_member(field, &step.op)?;
@@ -400,7 +408,7 @@ impl Plan {
         if let Some(client) = self.clients.iter().find(copied) {
             return invalid(
                 format!("client \"{}\", copies", client.name),
-                "a client with copies cannot have labelled steps",
+                "a client that sets `copies` cannot have labelled steps",
             );
         }
         let mut labels: BTreeMap<&str, &PlanStep> = BTreeMap::new();
@@ -466,7 +474,7 @@ impl Plan {
                 && step.when.expect.is_none()
             {
                 let problem = format!(
-                    "no step creates \"{user}\"; if this is intended, set expect = \"refused\""
+                    "no step creates the user \"{user}\"; if this is intended, set expect = \"refused\""
                 );
                 return invalid(format!("{field}, user"), problem);
             }
@@ -549,7 +557,7 @@ impl Plan {
         for (name, side) in [("a", a), ("b", b)] {
             let field = format!("{field}, {name}");
             if side.is_empty() {
-                return invalid(field, "each side needs a member");
+                return invalid(field, "each of the two groups needs at least one member");
             }
             side.iter()
                 .try_for_each(|member| self.check_member(&field, *member))?;
@@ -557,7 +565,7 @@ impl Plan {
         match a.iter().find(|member| b.contains(member)) {
             Some(both) => invalid(
                 format!("{field}, b"),
-                format!("member {both} is on both sides"),
+                format!("member {both} is in both groups"),
             ),
             None => Ok(()),
         }

@@ -33,7 +33,7 @@ pub(super) fn check(field: &str, step: &PlanStep, client: Option<&ClientSpec>) -
             return invalid(
                 field,
                 format!(
-                    "needs {count} consecutive positive lease IDs, which do not exist starting at {lease}"
+                    "the {count} consecutive lease IDs starting at {lease} must all be positive and fit in i64"
                 ),
             );
         }

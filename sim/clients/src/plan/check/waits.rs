@@ -21,7 +21,7 @@ impl Plan {
             Some((field, label)) => invalid(
                 field,
                 format!(
-                    "\"{label}\" is never reached, because steps wait for each other (deadlock)"
+                    "the step labelled \"{label}\" is never reached, because steps wait for each other (deadlock)"
                 ),
             ),
             None => Ok(()),

@@ -200,7 +200,7 @@ fn unrelated_auth_change(
         .rev()
         .find(|change| change.index <= index);
     let Some(last) = before else {
-        return ("auth had not changed".to_owned(), Vec::new());
+        return ("no auth change had happened".to_owned(), Vec::new());
     };
     let by = describe::call(pass.evidence.run.call(last.call));
     let text = format!(

@@ -61,7 +61,9 @@ pub(crate) fn compare(
             let (actual, why) = (message.escape_debug(), refusal.text());
             (
                 "P1",
-                format!("was refused at index {index} with `{why}`, but returned `{actual}`"),
+                format!(
+                    "was refused at index {index} with `{why}`, but returned `{actual}` to the client"
+                ),
             )
         }
         (Outcome::Unknown { .. }, _) => return None,

@@ -152,7 +152,7 @@ impl RealTimeBounds {
             .entry(position.index)
             .map_or(0, |entry| entry.first_applied.event);
         let sentence = format!(
-            "{} took effect at index {}, but call {unseen} at index {} had returned before it was sent",
+            "{} took effect at index {}, although it was sent after call {unseen}, at index {}, had returned",
             describe::call(call),
             position.index,
             seen.index,

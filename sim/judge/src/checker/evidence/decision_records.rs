@@ -60,7 +60,7 @@ fn check_call(call: &ClientCall<'_>, log: &AgreedLog<'_>, findings: &mut CheckFi
         }
         None => {
             let sentence = format!(
-                "the history does not record where {} was decided",
+                "the history does not record where {} was decided: it has no log entry, and no member recorded serving it",
                 describe::call(call)
             );
             findings.undecided(end.event, sentence, calls);

@@ -191,7 +191,7 @@ impl<'h> AgreedLog<'h> {
                 "the `{kind}` entry at index {index} belongs to no call that was proposed"
             )),
             Some((call, proposed)) if position < *proposed => Some(format!(
-                "call {call} is applied at index {index} before it is proposed"
+                "call {call} was applied at index {index} before it was proposed"
             )),
             Some((call, _)) if !has_kind(run.call(*call).op, kind) => Some(format!(
                 "the entry at index {index} has kind `{kind}`, but belongs to {}",
@@ -224,7 +224,7 @@ impl<'h> AgreedLog<'h> {
             last_term = entry.applied.term;
             let missing = contiguous.saturating_add(1);
             if index > missing {
-                let problem = format!("no member recorded index {missing}");
+                let problem = format!("the log has a gap: no member recorded index {missing}");
                 findings.undecided(entry.first_applied.event, problem, Vec::new());
                 break;
             }
@@ -293,7 +293,7 @@ impl MemberProgress {
         let last = self.applied.insert(*member, *index);
         if let Some(last) = last.filter(|last| last >= index) {
             let sentence = format!(
-                "n{member} installed a snapshot of index {index} over the state of index {last}"
+                "n{member} installed a snapshot of index {index}, although it had already applied index {last}"
             );
             findings.violation(position.event, "P11", &sentence, Vec::new());
         }
@@ -310,7 +310,7 @@ impl MemberProgress {
         let applied = self.applied.get(&member).copied().unwrap_or(0);
         if index > applied {
             let sentence = format!(
-                "n{member} answered call {call} from index {index}, but had applied no more than {applied}"
+                "n{member} answered call {call} from the state at index {index}, but had applied only up to index {applied}"
             );
             findings.violation(position.event, "P4", &sentence, vec![call]);
         }

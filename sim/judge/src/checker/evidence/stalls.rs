@@ -49,8 +49,8 @@ pub(super) fn check(
             at_us: end.at_us,
         };
         let sentence = format!(
-            "n{member} is stalled: it is running and the faults were healed at {}, but at {} it had applied \
-             nothing after index {index} since {}, while other members had reached index {}",
+            "n{member} is stalled: it is running and the faults were healed at {}, but at {} it was still at index \
+             {index} (since {}), while other members had reached index {}",
             seconds(healed.at_us),
             describe::time(detected_at),
             describe::time(last),

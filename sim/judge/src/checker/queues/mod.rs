@@ -108,18 +108,19 @@ impl LockQueueChecker {
             };
             let why = match (call.op, acquire_target(call.op)) {
                 _ if !may_acquire(pass, call) => {
-                    "its user had lost the permission before its turn came".to_owned()
+                    "its user had lost the permission before its key became first in the queue"
+                        .to_owned()
                 }
                 (_, Some((name, _))) => match keys.holder(name) {
                     Some(holder) => format!("{} was first in the queue", holder.key),
                     None => "the queue was empty".to_owned(),
                 },
-                (Op::Proclaim { .. }, _) => "its key was not the elected one".to_owned(),
+                (Op::Proclaim { .. }, _) => "its key was not the election's leader key".to_owned(),
                 _ => "its key existed throughout the call".to_owned(),
             };
             let answered = match is_rejected_proclaim(call.op, outcome) {
                 true => {
-                    format!("answered \"{NOT_LEADER}\", but its key was the elected one")
+                    format!("answered \"{NOT_LEADER}\", but its key was the election's leader key")
                 }
                 false => format!("answered with success, but {why}"),
             };

@@ -28,7 +28,7 @@ pub(super) fn apply(
     }
     if applied.decision != "ok" {
         let sentence = format!(
-            "the `{kind}` entry at index {index} was decided as `{}`, which the model does not know",
+            "the `{kind}` entry at index {index} had the result `{}`, which the model does not know",
             applied.decision.escape_debug()
         );
         findings.undecided(entry.first_applied.event, sentence, Vec::new());

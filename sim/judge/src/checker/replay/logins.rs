@@ -36,7 +36,7 @@ pub(super) fn apply_login(
             let most = pass.evidence.token_rules().total_max;
             Some((
                 "P1",
-                format!("issued a token, although the limit of {most} was reached"),
+                format!("issued a token, although the limit of {most} tokens was reached"),
             ))
         }
         "ok" => {
@@ -127,7 +127,8 @@ fn check_retry(
 ) -> Option<LoginViolation> {
     let moved = pass.first_epoch_change(user, window.local_low, index);
     moved.is_none().then(|| {
-        let problem = format!("was retried, although {user}'s epoch had not changed");
+        let problem =
+            format!("was retried, although no auth change had affected {user}'s credentials");
         ("P17", problem)
     })
 }

@@ -104,8 +104,9 @@ impl<'e> LogReplayer<'_, 'e> {
             return Ok(());
         }
         let index = entry.applied.index;
-        let sentence =
-            format!("the entry at index {index} names {user}, but no token was presented");
+        let sentence = format!(
+            "the log entry at index {index} carries the user name {user}, but no token was presented"
+        );
         let calls = entry.call.into_iter().collect();
         self.findings
             .violation(entry.first_applied.event, "P8", &sentence, calls);
@@ -123,7 +124,7 @@ impl<'e> LogReplayer<'_, 'e> {
         );
         if stamped > now {
             let sentence = format!(
-                "{} was stamped with auth revision {stamped}, but at index {index} the auth revision is {now}",
+                "{} was proposed with auth revision {stamped}, but at index {index} the auth revision is only {now}",
                 describe::call(call)
             );
             self.findings.violation(
@@ -243,7 +244,7 @@ impl<'e> LogReplayer<'_, 'e> {
         };
         let index = entry.applied.index;
         let sentence = format!(
-            "the entry of {} at index {index} {wrong}",
+            "the log entry of {} at index {index} {wrong}",
             describe::call(call)
         );
         self.findings.violation(

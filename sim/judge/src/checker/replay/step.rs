@@ -19,7 +19,7 @@ pub(super) fn report_unknown_decision(
 ) -> ModelDivergence {
     let decision = entry.applied.decision.escape_debug();
     let sentence = format!(
-        "{} was decided as `{decision}` at index {}, which the model does not know",
+        "{} had the result `{decision}` at index {}, which the model does not know",
         describe::call(call),
         entry.applied.index
     );

@@ -127,7 +127,7 @@ impl<'p, 'e> RevisionTimeline<'p, 'e> {
                 let (least_us, _) = drift_bounds(u128::from(ms) * 1000, self.rules());
                 (kept_us.saturating_add(ROUNDING_US) < least_us).then(|| {
                     let why = format!(
-                        "the previous revision was still current {} ms earlier and the retention is {ms} ms",
+                        "the revision before that one was still the latest only {} ms earlier, and the retention is {ms} ms",
                         kept_us / 1000
                     );
                     too_early(entry, &why)

@@ -229,7 +229,9 @@ impl WatchChecker {
         let describe_timing = |known: EventPosition| {
             let (member, since) = (call.member, describe::time(known));
             let left = describe::time(end);
-            format!("n{member} had applied that by {since}, and the client listened until {left}")
+            format!(
+                "n{member} had applied that change by {since}, and the client kept the watch open until {left}"
+            )
         };
         let last = watch.lost.map_or(i64::MAX, |lost| lost.revision);
         let received = watched.changes.len();

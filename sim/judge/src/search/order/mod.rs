@@ -363,7 +363,7 @@ impl<'p, 'g, 'c, 'h> OrderSearch<'p, 'g, 'c, 'h> {
             state = after;
             if !self.slices_remain_solvable(id, &state) {
                 return Err(format!(
-                    "a slice has no order after {:?}",
+                    "the remaining calls of one user or role have no valid order after {:?}",
                     self.problem.call(id)
                 ));
             }

@@ -56,12 +56,15 @@ pub(crate) fn execute(
         let found = seeds_to_find.len();
         writeln!(
             out,
-            "{found} of {total} planted bugs found by a property that must notice them"
+            "{found} of {total} planted bugs were detected by one of their expected properties"
         )?;
         if bugs_args.random && found > 0 {
             seeds_to_find.sort_unstable();
             let (median, max) = (seeds_to_find[found / 2], seeds_to_find[found - 1]);
-            writeln!(out, "seeds until one is found: median {median}, most {max}")?;
+            writeln!(
+                out,
+                "seeds needed to detect a bug: median {median}, maximum {max}"
+            )?;
         }
     }
     Ok(exit)

@@ -72,18 +72,18 @@ pub(super) fn format_row(line: &BugDetectionResult, args: &ValidatedArgs) -> Str
     let property = line.property.as_deref().unwrap_or("the checker");
     if let Some(again) = &line.again {
         return format!(
-            "{bug}: found by {property} in {scenario}, seed {seed}, after {} seeds and {seconds:.2} s\n    {sentence}\n    \
-             again: {} replay {again} --bug {bug}",
+            "{bug}: found by {property} in {scenario}, seed {seed}, after {} seeds and {seconds:.2} s\n    \
+             {sentence}\n    to reproduce: {} replay {again} --bug {bug}",
             line.runs, args.program
         );
     }
     let median = line.median_runs_to_find;
-    let median = median.map_or("beyond the last run".to_owned(), |runs| {
+    let median = median.map_or("unknown (too few detections)".to_owned(), |runs| {
         format!("{runs} run(s)")
     });
     format!(
-        "{bug}: found by {property} in {scenario}, first with seed {seed} after {seconds:.2} s; in {} of {} runs, median \
-         {median}\n    {sentence}",
+        "{bug}: found by {property} in {scenario}, first with seed {seed} after {seconds:.2} s; detected in {} of \
+         {} runs; median runs needed to detect it: {median}\n    {sentence}",
         line.runs_found, line.runs
     )
 }

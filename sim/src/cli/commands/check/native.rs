@@ -110,7 +110,8 @@ pub(super) fn check(
                 writeln!(out, "this history does not show the planted bug {bug}")?;
             }
             if verdict.kind == VerdictKind::Ok && is_only_file {
-                let expected = "only `run` can check the scenario's own expectations";
+                let expected =
+                    "not checked (use the `run` command): the scenario's own expectations";
                 let liveness_note = match history.end() {
                     Some(_) => "",
                     None => ", and whether the cluster recovered after the faults",
@@ -120,7 +121,8 @@ pub(super) fn check(
             if staleness.calls > 0 {
                 writeln!(
                     out,
-                    "{} local reads were allowed after their access had been revoked: up to {} ms and {} entries later",
+                    "{} serializable reads were still allowed after the caller's access had been revoked, up to {} \
+                     ms and {} log entries after the revocation",
                     staleness.calls, staleness.max_ms, staleness.max_entries
                 )?;
             }

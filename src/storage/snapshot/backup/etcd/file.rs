@@ -42,10 +42,12 @@ impl<F: Read + Seek> EtcdSnapshotFile<F> {
         // Check the file type first, because a checksum error would be misleading for a file of another program.
         BoltDatabase::open(&mut file, content)?;
         if !has_checksum && remainder != 0 {
-            return Err(BackupError::Damaged("its end is missing"));
+            return Err(BackupError::Damaged("the end of the backup is missing"));
         }
         if has_checksum && !matches(&mut file, length)? {
-            return Err(BackupError::Damaged("it does not match its checksum"));
+            return Err(BackupError::Damaged(
+                "the backup does not match its checksum",
+            ));
         }
         Ok(EtcdSnapshotFile {
             database: BoltDatabase::open(file, content)?,
@@ -135,7 +137,9 @@ impl<F: Read + Seek> EtcdSnapshotFile<F> {
                 }
                 if name == KEY_BUCKET {
                     let main = row.key.first_chunk();
-                    let main = main.ok_or(BackupError::Damaged("a revision cannot be read"))?;
+                    let main = main.ok_or(BackupError::Damaged(
+                        "a row of the `key` bucket has an invalid revision",
+                    ))?;
                     revision = i64::from_be_bytes(*main);
                 }
             }

@@ -111,7 +111,7 @@ impl EtcdMetadata {
             .chain(others)
             .collect();
         if may_have_v2 {
-            remarks.push("keys of etcd's v2 API are never part of a snapshot".to_owned());
+            remarks.push("any keys of etcd's v2 API are not restored, because etcd's snapshots never contain them".to_owned());
         }
         Ok(EtcdMetadata {
             rows,
