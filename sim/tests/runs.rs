@@ -57,7 +57,7 @@ fn run_below_minimum_call_counts_is_undecided_even_with_general_option() {
         assert!(
             run.verdict
                 .sentence
-                .contains("denied calls: 0 of at least 1"),
+                .contains("denied calls: 0, expected at least 1"),
             "{}",
             run.verdict.sentence
         );
@@ -90,7 +90,7 @@ fn unexpected_step_result_is_a_violation_unless_expectations_are_ignored() {
     assert_eq!(
         run.verdict.sentence,
         format!(
-            "client \"writer\", call {call}: the scenario expects \"refused\" of put k, and it was done with revision 2"
+            "client \"writer\", call {call}: the scenario expects the outcome \"refused\" for put k, but the call was done with revision 2"
         )
     );
     assert_eq!(verdict(&run_plan(&text, true)), (VerdictKind::Ok, None));

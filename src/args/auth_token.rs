@@ -112,11 +112,17 @@ mod tests {
             ("", "must be 'simple' or"),
             ("simple,ttl=3s", "must be 'simple' or"),
             ("jwt", "sign-method is missing"),
-            ("jwt,sign-method", "'sign-method' is not option=value"),
-            ("jwt,sign-method=", "'sign-method=' is not option=value"),
+            (
+                "jwt,sign-method",
+                "'sign-method' must have the form option=value",
+            ),
+            (
+                "jwt,sign-method=",
+                "'sign-method=' must have the form option=value",
+            ),
             (
                 "jwt,sign-method=a=b",
-                "'sign-method=a=b' is not option=value",
+                "'sign-method=a=b' must have the form option=value",
             ),
             (
                 "jwt,sign-method=RS256,sign-method=RS256",

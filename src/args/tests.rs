@@ -188,7 +188,7 @@ fn invalid_flag_error_reports_the_flag_its_value_and_the_reason() {
         (
             "--election-timeout 400",
             "invalid value '400' for '--election-timeout': \
-             must be at least five times --heartbeat-interval, 100 ms",
+             must be at least five times --heartbeat-interval, which is 100 ms",
         ),
         (
             "--listen-client-urls http://localhost:1",
@@ -231,7 +231,7 @@ fn invalid_flag_error_reports_the_flag_its_value_and_the_reason() {
         (
             "--auth-token-ttl 1 --heartbeat-interval 101",
             "invalid value '1' for '--auth-token-ttl': \
-             must be at least ten times --heartbeat-interval, 101 ms",
+             must be at least ten times --heartbeat-interval, which is 101 ms",
         ),
         (
             "--auth-token=jwt",
@@ -267,7 +267,7 @@ fn urls_need_an_http_scheme_and_a_valid_port() {
         (
             "--listen-peer-urls http://localhost",
             "invalid value 'http://localhost' for '--listen-peer-urls <URLS>': \
-             must name a port, as http://host:port",
+             must include a port, as in http://host:port",
         ),
         (
             "--listen-peer-urls http://localhost:0",

@@ -141,7 +141,7 @@ fn non_bbolt_or_truncated_file_is_rejected_with_reason() {
     let (found, expected) = (file.len() - 1, file.len());
     assert_eq!(
         error_text(&file[..found]),
-        format!("the file is truncated: it has {found} bytes of {expected}")
+        format!("the file is truncated: it has {found} bytes of the expected {expected}")
     );
 }
 

@@ -7,7 +7,6 @@
 //! transactions committed during the last two syncs of the counter file.
 
 use super::{LoadedStore, StorageError};
-use crate::platform::REPLACE;
 use crate::platform::{CommitRegister, CommitRegisterSlot, REGISTER_BYTES};
 use std::io;
 use xxhash_rust::xxh3::xxh3_64;
@@ -155,7 +154,7 @@ fn check(state: CounterFileState, loaded: &LoadedStore) -> Result<(), StorageErr
             known: FORMAT,
         }),
         CounterFileState::Missing if loaded.has_orphaned_journal => Err(StorageError::corrupt(
-            format!("a journal exists but its store is missing: restore it, or {REPLACE}"),
+            "a journal exists but its store is missing",
         )),
         // An interrupted creation may already have recorded commit 1. Nothing had been acknowledged at that point.
         CounterFileState::Missing | CounterFileState::Intact(CounterRecord { number: 1, .. })

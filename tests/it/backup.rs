@@ -113,7 +113,10 @@ fn backup_in_legacy_format_is_restored() {
     let damaged = new.directory().join("damaged.db");
     for (offset, reason) in [
         (19, "damaged.db: the backup has format"),
-        (100, "damaged.db: the file is damaged: it does not match"),
+        (
+            100,
+            "damaged.db: the file is damaged: the backup does not match",
+        ),
     ] {
         let mut bytes = intact.clone();
         bytes[offset] ^= 1;
@@ -157,7 +160,7 @@ fn invalid_backup_is_rejected_and_leaves_no_files() {
     );
     assert_failed(
         &damaged(&|bytes| bytes[100] ^= 1),
-        "backup.db: the file is damaged: it does not match its checksum",
+        "backup.db: the file is damaged: the backup does not match its checksum",
     );
     assert_failed(
         &damaged(&|bytes| bytes.clear()),

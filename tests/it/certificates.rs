@@ -69,7 +69,7 @@ fn renewed_certificate_is_served_without_restart() {
     fs::write(&certificate, "half a certif").unwrap();
     alice.run("get foo").assert_stdout("foo\nbar\n");
     let log = cluster.members[0].log();
-    assert!(log.contains("certificates cannot be read again"), "{log}");
+    assert!(log.contains("cannot reload the TLS certificates"), "{log}");
 }
 
 #[test]
@@ -129,7 +129,7 @@ fn invalid_tls_flags_are_reported_at_startup() {
         ),
         (
             format!("{urls} --cert-file={TLS_DIR}/member.key --key-file={TLS_DIR}/member.key"),
-            "no certificate in it",
+            "the file contains no certificate",
         ),
         (
             format!("{urls} --cert-file={TLS_DIR}/alice.crt --key-file={TLS_DIR}/member.key"),

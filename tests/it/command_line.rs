@@ -24,7 +24,7 @@ fn invalid_flag_exits_with_code_2_and_names_flag_and_value() {
         ),
         (
             &["--election-timeout", "100"],
-            "invalid value '100' for '--election-timeout': must be at least five times --heartbeat-interval, 100 ms",
+            "invalid value '100' for '--election-timeout': must be at least five times --heartbeat-interval, which is 100 ms",
         ),
         (
             &["--listen-peer-urls=unix://localhost:1"],
@@ -40,7 +40,7 @@ fn invalid_flag_exits_with_code_2_and_names_flag_and_value() {
         ),
         (
             &["--discovery=x"],
-            "error: '--discovery' is not supported: name the members with --initial-cluster\n",
+            "error: '--discovery' is not supported: list the members in --initial-cluster\n",
         ),
         (
             &["--log-outputs=/nowhere/etcd.log"],

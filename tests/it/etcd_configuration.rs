@@ -301,7 +301,7 @@ fn log_output_is_appended_to_configured_files_in_zap_json_format() {
         .lines()
         .map(|line| serde_json::from_str(line).unwrap())
         .collect();
-    let expected = "ignoring flags that have no effect: --max-wals (the journal reuses its file)";
+    let expected = "ignoring flags that have no effect: --max-wals (the write-ahead log is a single reused file)";
     assert_eq!(
         (&lines[0]["level"], &lines[0]["msg"]),
         (&"warn".into(), &expected.into())

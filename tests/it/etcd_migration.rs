@@ -294,11 +294,11 @@ fn damaged_or_unsupported_etcd_snapshot_is_rejected_and_leaves_no_files() {
     );
     assert_rejected(
         &intact[..length - 1],
-        "snapshot.db: the file is damaged: its end is missing",
+        "snapshot.db: the file is damaged: the end of the backup is missing",
     );
     let mut flipped = intact.clone();
     flipped[length / 2] ^= 1;
-    assert_rejected(&flipped, "it does not match its checksum");
+    assert_rejected(&flipped, "the backup does not match its checksum");
     assert_rejected(
         b"SQLite format 3\0",
         "neither a gatehouse backup nor an etcd snapshot",

@@ -26,7 +26,8 @@ fn member_without_data_reports_that_it_is_waiting_for_a_quorum_of_peers() {
     cluster.members[0].start_with(command);
     wait_for_waiting_message(&cluster.members[0], 1);
     let address = cluster.members[0].address();
-    let message = format!("{WAITING_MESSAGE} m1, m2 to say whether they know it");
+    let message =
+        format!("{WAITING_MESSAGE} the peers m1, m2 to confirm that it has not run before");
     let mut bytes = [0; 200];
     let length = systemd.recv(&mut bytes).unwrap();
     let status = String::from_utf8(bytes[..length].to_vec()).unwrap();

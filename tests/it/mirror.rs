@@ -400,7 +400,7 @@ fn mirror_needs_overwrite_flag_to_resume_after_mirroring_the_other_way() {
     copy(&other, &one, &["--overwrite"]);
     set(&other, "3");
     MirrorProcess::start(&one, &other, &[])
-        .assert_fails_with("its keys have since been mirrored back to --from");
+        .assert_fails_with("the destination's keys have since been mirrored back to --from");
     let price = block_on(async { GrpcTestClient::anonymous(&other).get("price").await }).unwrap();
     assert_eq!(price.as_deref(), Some("3"));
     copy(&one, &other, &["--overwrite"]);

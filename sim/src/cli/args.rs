@@ -435,9 +435,18 @@ mod tests {
         assert_eq!(SeedSequence::of(&(1..=5), Some(last_of_many)).count, 0);
         assert_eq!(parse_shard("2/4"), Ok(SeedShard { number: 2, of: 4 }));
         for (wrong, why) in [
-            ("0/4", "there is no shard 0 of 4"),
-            ("5/4", "there is no shard 5 of 4"),
-            ("1/0", "there is no shard 1 of 0"),
+            (
+                "0/4",
+                "there is no shard 0 of 4: in I/N, I must be from 1 to N",
+            ),
+            (
+                "5/4",
+                "there is no shard 5 of 4: in I/N, I must be from 1 to N",
+            ),
+            (
+                "1/0",
+                "there is no shard 1 of 0: in I/N, I must be from 1 to N",
+            ),
             ("2", "expected two numbers separated by /, such as 2/4"),
             ("a/b", "expected two numbers separated by /, such as 2/4"),
         ] {

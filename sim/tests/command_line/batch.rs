@@ -83,10 +83,10 @@ fn nightly_workflow_has_one_matrix_job_per_shard() {
         "/../.github/workflows/nightly.yml"
     );
     let workflow = fs::read_to_string(file).unwrap();
-    let shards = workflow.split_once("share: [").unwrap().1;
+    let shards = workflow.split_once("shard: [").unwrap().1;
     let shards: Vec<&str> = shards.split_once(']').unwrap().0.split(", ").collect();
     let expected: Vec<String> = (1..=shards.len()).map(|shard| shard.to_string()).collect();
     assert_eq!(shards, expected);
-    let shard_argument = format!("\"${{{{ matrix.share }}}}/{}\"", shards.len());
+    let shard_argument = format!("\"${{{{ matrix.shard }}}}/{}\"", shards.len());
     assert!(workflow.contains(&shard_argument), "{shard_argument}");
 }

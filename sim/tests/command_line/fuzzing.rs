@@ -94,7 +94,7 @@ fn invalid_arguments_for_generated_plans_exit_2() {
         (&["fuzz", "--minutes", "soon"], "invalid float"),
         (
             &["shrink", "1", "--profile", "auth"],
-            "fuzz-auth seed 1 does not fail, so there is nothing to reduce: ok",
+            "fuzz-auth seed 1 does not fail, so there is nothing to minimise: ok",
         ),
         (&["twice", "--profile", "disk"], "--seed"),
         (
@@ -148,7 +148,10 @@ fn fuzz_resumes_from_a_truncated_results_file() {
     let mut first: serde_json::Value = serde_json::from_str(lines[0]).unwrap();
     first["commit"] = "abc1234".into();
     std::fs::write(&results, text.replace(lines[0], &format!("{first}\n"))).unwrap();
-    assert_resume_rejected("1..4", "has the results of commit abc1234, and this is");
+    assert_resume_rejected(
+        "1..4",
+        "has the results of commit abc1234, but this build is from commit",
+    );
     std::fs::write(&results, text).unwrap();
     // The report on the whole session has no failure, but four seeds do not reach every coverage point.
     let summary = simulate(report.path(), &["report", report.path().to_str().unwrap()]);
@@ -159,7 +162,7 @@ fn fuzz_resumes_from_a_truncated_results_file() {
         stdout(&summary)
     );
     assert!(
-        stdout(&summary).contains("marks that no run reached: "),
+        stdout(&summary).contains("coverage points that no run reached: "),
         "{}",
         stdout(&summary)
     );

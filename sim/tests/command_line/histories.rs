@@ -105,7 +105,7 @@ fn check_command_tells_stuck_completed_and_old_format_histories_apart() {
     let report = tempfile::tempdir().unwrap();
     let text = std::fs::read_to_string(format!("../{SINGLE}")).unwrap();
     let unknown_end_note = "whether the cluster recovered after the faults";
-    let stuck = ": stuck P17: progress or expiry was not on time
+    let stuck = ": stuck P17: the cluster did not recover in time, or something expired too early or too late
     property: P17 (liveness and expiry)
     expected: the cluster recovers after faults, and tokens, leases and old revisions expire on time
     observed: the run did not finish";

@@ -240,7 +240,7 @@ fn invalid_input_exits_2_with_an_error_message() {
         (&["run", broken], "line 3, column 1"),
         (
             &["replay", "18446744073709551616"],
-            "is neither a file nor a seed, 0 to 18446744073709551615: number too large",
+            "is neither a file nor a seed (a number from 0 to 18446744073709551615): number too large",
         ),
         (&["shrink", "0x10"], "\"0x10\" is neither a file nor a seed"),
         (
@@ -266,7 +266,7 @@ fn invalid_input_exits_2_with_an_error_message() {
         (&["check", broken], "broken.toml:1:"),
         (
             &["replay", "1", "--scenario", "new-enmy"],
-            "there is no scenario \"new-enmy\"; did you mean \"new-enemy\"? The files in scenarios are the scenarios",
+            "there is no scenario \"new-enmy\"; did you mean \"new-enemy\"? See the directory scenarios for all scenarios",
         ),
     ];
     for (arguments, reason) in rows {
@@ -303,7 +303,7 @@ fn scenarios_are_listed_and_exported_without_overwriting_modified_files() {
     std::fs::write(&exported, "changed").unwrap();
     let refused = simulate(report.path(), &export);
     assert_eq!(refused.status.code(), Some(2));
-    let reason = "token-lag.toml: File exists (os error 17), and has different contents";
+    let reason = "token-lag.toml: File exists (os error 17); it differs from the scenario to export and was not overwritten";
     assert!(stderr(&refused).contains(reason), "{}", stderr(&refused));
     assert_eq!(std::fs::read_to_string(&exported).unwrap(), "changed");
 }

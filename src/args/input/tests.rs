@@ -107,7 +107,7 @@ fn usage_error_says_what_is_wrong_and_where_the_value_came_from() {
         ),
         (
             "--discovery=https://discovery.example/secret",
-            "'--discovery' is not supported: name the members with --initial-cluster",
+            "'--discovery' is not supported: list the members in --initial-cluster",
         ),
         (
             "--max-wals=many",
@@ -153,7 +153,7 @@ fn conflicting_flag_error_says_where_the_value_came_from() {
         .merged_flags
         .to_usage_error(&read.args.settings(1).unwrap_err());
     let expected =
-        "must be at least five times --heartbeat-interval, 100 ms (ETCD_ELECTION_TIMEOUT)";
+        "must be at least five times --heartbeat-interval, which is 100 ms (ETCD_ELECTION_TIMEOUT)";
     assert!(error.to_string().contains(expected), "{error}");
 }
 
@@ -172,7 +172,7 @@ fn ignored_flags_and_unknown_variables_produce_warnings() {
     assert_eq!(
         warnings("--max-wals=7 --snapshot", &[("ETCD_PRE_VOTE", "false")]),
         [
-            "ignoring flags that have no effect: --max-wals (the journal reuses its file), \
+            "ignoring flags that have no effect: --max-wals (the write-ahead log is a single reused file), \
           ETCD_PRE_VOTE (pre-vote is always on), \
           --snapshot (etcd also ignores this flag)"
         ]

@@ -141,13 +141,22 @@ fn config_file_accepts_utf8_and_utf16_and_rejects_invalid_text() {
     }
     let prefix = "cannot read the configuration file FILE";
     for (bytes, reason) in [
-        (&b"name: m\xFC\n"[..], "it is not valid UTF-8 or UTF-16"),
-        (b"\xFF\xFEn", "it looks like UTF-16 but is not valid UTF-16"),
+        (
+            &b"name: m\xFC\n"[..],
+            "the file is not valid UTF-8 or UTF-16",
+        ),
+        (
+            b"\xFF\xFEn",
+            "the file looks like UTF-16 but is not valid UTF-16",
+        ),
         (
             b"\xFF\xFE\x00\xD8",
-            "it looks like UTF-16 but is not valid UTF-16",
+            "the file looks like UTF-16 but is not valid UTF-16",
         ),
-        (&vec![b' '; (1 << 20) + 1], "it has more than 1048576 bytes"),
+        (
+            &vec![b' '; (1 << 20) + 1],
+            "the file is larger than 1048576 bytes",
+        ),
     ] {
         assert_eq!(read_bytes(bytes), Err(format!("{prefix}: {reason}")));
     }
@@ -201,11 +210,11 @@ fn config_file_errors_name_line_and_column() {
         ),
         (
             "log-outputs: [[a]]\n",
-            "a list may hold plain values only (line 1, column 15 of FILE)",
+            "a YAML list may contain only scalar values (line 1, column 15 of FILE)",
         ),
         (
             "name: a\n---\nname: b\n",
-            "a second document begins here (line 3, column 1 of FILE)",
+            "the file must contain only one YAML document, but a second one begins here (line 3, column 1 of FILE)",
         ),
         (
             "etcd --name=a\n",

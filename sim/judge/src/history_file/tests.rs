@@ -258,15 +258,15 @@ fn malformed_raft_message_events_are_rejected() {
         ),
         (
             r#"[[1,2,"app",1,1,1,1,[5]]]"#,
-            "each message needs two values",
+            "each raft message needs two values",
         ),
         (
             r#"[[1,2,"app",1,1,1,1,["x",5]]]"#,
-            "each message needs two values",
+            "each raft message needs two values",
         ),
         (
             r#"[[1,2,"app",1,1,1,1,[5,18446744073709551615]]]"#,
-            "a message time is out of range",
+            "a raft message's send or arrival time is out of range",
         ),
         (r#"[[1,2,"app"]]"#, "invalid length 3"),
     ];
@@ -367,7 +367,7 @@ fn unsupported_format_version_is_rejected() {
     let newer = HEADER.replace(r#""version":1"#, r#""version":2,"more":true"#);
     assert_error(
         &[&newer],
-        ":1:1: the file has format version 2, this program reads up to 1",
+        ":1:1: the file has format version 2, but this program supports only versions up to 1",
     );
     let zero = HEADER.replace(r#""version":1"#, r#""version":0"#);
     assert_error(&[&zero], ":1:1: format version 0 is invalid");
@@ -498,7 +498,7 @@ fn call_events_in_an_impossible_order_are_rejected() {
         (
             &[INVOKE, &next],
             "client",
-            "a sends call 2 while it waits for call 1",
+            "client a sends call 2 while its call 1 is still pending",
         ),
         (
             &[INVOKE, &with_token_1],
@@ -559,7 +559,7 @@ fn member_events_that_refer_to_no_matching_call_are_rejected() {
         (
             &[INVOKE, &note],
             "tokens",
-            "entry 2 refers to the token of index 1, but no login was applied at that index",
+            "log entry 2 refers to a token issued at log index 1, but no login was applied at that index",
         ),
     ];
     for (lines, field, expected) in rows {

@@ -186,7 +186,7 @@ impl MinimisationSummary {
     pub(crate) fn text(&self, args: &ValidatedArgs) -> String {
         let bug = self.bug.map(|slug| format!(" --bug {slug}"));
         format!(
-            "{}: {} steps reduced to {} steps and {} fault(s), in {} runs and {:.1} s\n    {}\n    to reproduce: {} replay {}{}",
+            "{}: {} steps reduced to {} steps and {} fault(s), in {} runs and {:.1} s\n    {}\n    again: {} replay {}{}",
             self.scenario,
             self.steps,
             self.shrunk_ops,

@@ -74,7 +74,7 @@ fn out_of_range_values_are_rejected_with_the_field_name() {
         (
             "version = 1",
             "version = 9",
-            "version: this build reads version 1, not 9",
+            "version: this build supports only version 1 of the plan format, not 9",
         ),
         (
             "\"base\"",
@@ -99,7 +99,7 @@ fn out_of_range_values_are_rejected_with_the_field_name() {
         (
             "members = 3",
             "members = 3\nelection_ms = 400",
-            "cluster.election_ms: must be five heartbeats (500) to 60000, not 400",
+            "cluster.election_ms: must be between five heartbeat intervals (500 ms) and 60000 ms, not 400",
         ),
         (
             "member = [1, 2]",
@@ -135,7 +135,7 @@ fn invalid_drift_version_snapshot_and_token_settings_are_rejected() {
         (
             "members = 3",
             "members = 3\ndrift_ppm = [1, 2, 3, 4]",
-            "cluster.drift_ppm: lists 4 clocks, but there are only 3 members",
+            "cluster.drift_ppm: lists 4 clock drifts, but there are only 3 members",
         ),
         (
             "members = 3",
@@ -165,7 +165,7 @@ fn invalid_drift_version_snapshot_and_token_settings_are_rejected() {
         (
             "members = 3",
             "members = 3\n[tokens]\nttl_ms = 999",
-            "tokens.ttl_ms: must be at least 10 heartbeats (1000), not 999",
+            "tokens.ttl_ms: must be at least 10 heartbeat intervals (1000 ms), not 999",
         ),
         (
             "members = 3",
@@ -201,7 +201,7 @@ fn steps_that_misuse_step_labels_auth_tokens_or_users_are_rejected() {
         (
             "wait_for = \"in\"",
             "use_token_of = \"in\", session = \"s\"",
-            "client \"alice\", step 2, use_token_of: cannot be used with session",
+            "client \"alice\", step 2, use_token_of: cannot be combined with `session` in one step",
         ),
         (
             "label = \"in\"",
@@ -231,12 +231,12 @@ fn steps_that_misuse_step_labels_auth_tokens_or_users_are_rejected() {
         (
             "wait_for = \"in\", repeat = 3",
             "wait_for = \"me\", label = \"me\"",
-            "client \"alice\", step 2, wait_for: \"me\" is never reached, because steps wait for each other (deadlock)",
+            "client \"alice\", step 2, wait_for: the step labelled \"me\" is never reached, because steps wait for each other (deadlock)",
         ),
         (
             "\"login\", user = \"root\"",
             "\"login\", user = \"rot\"",
-            "client \"alice\", step 1, user: no step creates \"rot\"; if this is intended, set expect = \"refused\"",
+            "client \"alice\", step 1, user: no step creates the user \"rot\"; if this is intended, set expect = \"refused\"",
         ),
         (
             "name = \"alice\"",
@@ -294,11 +294,11 @@ fn invalid_faults_and_delay_windows_are_rejected() {
         ),
         (
             "[[fault]]\nkind = \"partition\"\na = [1]\nb = [1, 2]",
-            "fault 1, b: member 1 is on both sides",
+            "fault 1, b: member 1 is in both groups",
         ),
         (
             "[[fault]]\nkind = \"partition\"\na = []\nb = [2]",
-            "fault 1, a: each side needs a member",
+            "fault 1, a: each of the two groups needs at least one member",
         ),
         (
             "[[fault]]\nkind = \"heal\"\nfor_ms = 5",
@@ -379,7 +379,7 @@ fn invalid_disk_faults_are_rejected() {
         ),
         (
             "[[fault]]\nkind = \"disk-rot\"\nmember = 1\n[[fault]]\nkind = \"disk-rot\"\nmember = 1",
-            "fault: 2 disk-rot or disk-loss faults, but at most 1 of 3 members may lose their store",
+            "fault: the plan has 2 disk-rot or disk-loss faults, but at most 1 of 3 members may lose their store",
         ),
     ];
     for (addition, message) in rows {
@@ -392,7 +392,7 @@ fn plan_expecting_an_unknown_coverage_point_or_delay_window_is_rejected() {
     let known = format!("{BASE}[expect.marks]\ncommit-to-publish = 1\ntoken-waited = 1\n");
     assert_eq!(toml::from_str::<Plan>(&known).unwrap().check(), Ok(()));
     let message = validation_error(&format!("{BASE}[expect.marks]\ntoken-wait = 1\n"));
-    let start = "expect.marks: unknown window or coverage point \"token-wait\"; expected one of password-checked-to-proposed, ";
+    let start = "expect.marks: unknown delay window or coverage point \"token-wait\"; expected one of password-checked-to-proposed, ";
     assert!(message.starts_with(start), "{message}");
     assert!(message.contains("token-waited, "), "{message}");
 }
@@ -426,7 +426,7 @@ fn invalid_clock_drift_token_limit_client_count_or_bug_name_is_rejected() {
         (
             "members = 3",
             "members = 3\ndrift_ppm = [0, 0, 0, 1]",
-            "cluster.drift_ppm: lists 4 clocks, but there are only 3 members",
+            "cluster.drift_ppm: lists 4 clock drifts, but there are only 3 members",
         ),
         (
             "members = 3",
@@ -436,7 +436,7 @@ fn invalid_clock_drift_token_limit_client_count_or_bug_name_is_rejected() {
         (
             "[cluster]",
             "[tokens]\nttl_ms = 999\n[cluster]",
-            "tokens.ttl_ms: must be at least 10 heartbeats (1000), not 999",
+            "tokens.ttl_ms: must be at least 10 heartbeat intervals (1000 ms), not 999",
         ),
         (
             "[cluster]",
@@ -451,12 +451,12 @@ fn invalid_clock_drift_token_limit_client_count_or_bug_name_is_rejected() {
         (
             "name = \"alice\"",
             "name = \"alice\"\ncopies = 65",
-            "client: 65 clients, the limit is 64",
+            "client: the plan has 65 clients, the limit is 64",
         ),
         (
             "name = \"alice\"",
             "name = \"alice\"\ncopies = 2",
-            "client \"alice\", copies: a client with copies cannot have labelled steps",
+            "client \"alice\", copies: a client that sets `copies` cannot have labelled steps",
         ),
         (
             "setup =",
@@ -519,7 +519,7 @@ fn invalid_jwt_settings_are_rejected() {
     assert_errors(&[(
         "repeat = 3",
         "issue = { user = \"root\" }",
-        "client \"alice\", step 2, issue: only allowed on auth-status, which returns the auth revision",
+        "client \"alice\", step 2, issue: only allowed on an auth-status step, because the JWT needs the auth revision from its response",
     )]);
     let unsigned = BASE.replacen(
         "{ do = \"put\", key = \"k\", value = \"v\",",

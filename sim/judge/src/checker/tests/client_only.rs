@@ -65,10 +65,10 @@ fn token_accepted_after_a_password_change_violates_p6() {
     assert_explains(
         &history,
         &[
-            "no order explains the answers of these 3 calls; without any one of them, there is one",
+            "no order explains the answers of these 3 calls; removing any one call makes a valid order possible",
             "change-password alice",
             "alice has password `new`",
-            "no place for call",
+            "cannot come next in the order",
         ],
     );
 }
@@ -245,7 +245,7 @@ fn serializable_read_may_be_stale_but_is_undecided_if_no_state_matches() {
     let before = script.index();
     script.execute("a", 2, None, put("x", "2"));
     script.read_at("b", 2, None, local_get("x"), before);
-    assert_undecided(&client_history(script), "shows no state");
+    assert_undecided(&client_history(script), "matches no state");
 
     let mut script = HistoryScript::new();
     script.execute("a", 1, None, put("x", "1"));
@@ -260,7 +260,7 @@ fn serializable_read_may_be_stale_but_is_undecided_if_no_state_matches() {
             ..Reply::default()
         }),
     );
-    assert_undecided(&client_history(script), "shows no state");
+    assert_undecided(&client_history(script), "matches no state");
 }
 
 /// Two auth changes are concurrent. Only the reads on a lagging follower reveal which came first.

@@ -332,7 +332,7 @@ fn log_order_must_respect_real_time_order() {
         &script.history(),
         "LIN",
         &[second, first],
-        &["had returned before it was sent"],
+        &["although it was sent after call"],
     );
 }
 

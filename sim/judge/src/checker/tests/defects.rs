@@ -263,7 +263,7 @@ fn inconsistent_event_sequence_gives_an_undecided_verdict() {
         ),
         (
             vec![invoke(1), invoke(2)],
-            "a sends call 2 while it waits for call 1",
+            "client a sends call 2 while its call 1 is still pending",
         ),
         (
             vec![invoke(1), end(1), end(1)],
@@ -311,7 +311,7 @@ fn member_record_that_contradicts_other_events_is_undecided() {
     }
     assert_undecided(
         &history,
-        "entry 2 refers to the token of index 1, but no login was applied at that index",
+        "log entry 2 refers to a token issued at log index 1, but no login was applied at that index",
     );
 }
 

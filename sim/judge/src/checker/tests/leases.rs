@@ -193,7 +193,7 @@ fn history_with_leases_but_no_member_records_is_undecided() {
     let mut history = script.history();
     let is_seen = |what: &What| matches!(what, What::Invoke { .. } | What::Return { .. });
     history.events.retain(|event| is_seen(&event.what));
-    assert_undecided(&history, "is about leases");
+    assert_undecided(&history, "involves a lease");
     for event in &mut history.events {
         if let What::Return { outcome, .. } = &mut event.what {
             *outcome = Outcome::Unknown {
@@ -202,5 +202,5 @@ fn history_with_leases_but_no_member_records_is_undecided() {
             };
         }
     }
-    assert_undecided(&history, "is about leases");
+    assert_undecided(&history, "involves a lease");
 }

@@ -199,7 +199,7 @@ fn member_must_not_serve_an_index_that_it_has_not_applied() {
         &script.history(),
         "P4",
         &[call],
-        &["had applied no more than 1"],
+        &["had applied only up to index 1"],
     );
 }
 

@@ -18,7 +18,7 @@ fn read_matching_another_index_than_the_reported_one_is_undecided() {
     let answer = script.serve(call, new);
     script.serve(call, old).unwrap(); // The checker uses the last reported view.
     script.respond(call, answer);
-    let words = format!("matches the state at index {new}, which is allowed");
+    let words = format!("matches the state at index {new}, from which the member was allowed");
     assert_undecided(&script.history(), &words);
 }
 
@@ -51,7 +51,12 @@ fn read_from_an_index_that_the_member_has_not_applied_violates_p4() {
     script.respond(call, answer);
     script.catch_up(3);
     // The first of the two reported views is already a violation.
-    assert_violates(&script.history(), "P4", &[call], &["had applied no more"]);
+    assert_violates(
+        &script.history(),
+        "P4",
+        &[call],
+        &["had applied only up to"],
+    );
 }
 
 #[test]

@@ -74,7 +74,7 @@ fn snapshot_must_advance_the_applied_index() {
         &script.history(),
         "P11",
         &[],
-        &["over the state of index 3"],
+        &["it had already applied index 3"],
     );
 }
 

@@ -111,7 +111,7 @@ fn voting_member_must_not_reject_a_request_as_a_learner() {
         message: "etcdserver: rpc not supported for learner".into(),
     };
     script.push(What::Return { call, outcome });
-    assert_violates(&script.history(), "P4", &[call], &["was a voter"]);
+    assert_violates(&script.history(), "P4", &[call], &["was a voting member"]);
 }
 
 #[test]

@@ -73,7 +73,7 @@ pub(super) fn format_row(line: &BugDetectionResult, args: &ValidatedArgs) -> Str
     if let Some(again) = &line.again {
         return format!(
             "{bug}: found by {property} in {scenario}, seed {seed}, after {} seeds and {seconds:.2} s\n    \
-             {sentence}\n    to reproduce: {} replay {again} --bug {bug}",
+             {sentence}\n    again: {} replay {again} --bug {bug}",
             line.runs, args.program
         );
     }

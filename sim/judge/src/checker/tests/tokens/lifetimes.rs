@@ -221,7 +221,12 @@ fn login_is_rejected_exactly_when_the_token_table_is_full() {
     assert_passes(&full(2, Err(Refusal::TooManyTokens)).0);
     assert_passes(&full(3, Ok(Reply::default())).0);
     let (history, call) = full(2, Ok(Reply::default()));
-    assert_violates(&history, "P1", &[call], &["the limit of 2 was reached"]);
+    assert_violates(
+        &history,
+        "P1",
+        &[call],
+        &["the limit of 2 tokens was reached"],
+    );
     let (history, call) = full(3, Err(Refusal::TooManyTokens));
     assert_violates(&history, "P1", &[call], &["the limit was not reached"]);
 }
