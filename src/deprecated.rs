@@ -115,6 +115,7 @@ pub(crate) mod platform {
     pub type Watched<T> = crate::platform::WatchedValue<T>;
     #[deprecated(note = "renamed to `BackgroundPool`")]
     pub type Background = crate::platform::BackgroundPool;
+    #[cfg(simulated)]
     #[deprecated(note = "renamed to `TlsPemData`")]
     pub type TlsTexts = crate::platform::TlsPemData;
     #[deprecated(note = "renamed to `TrafficCounters`")]
