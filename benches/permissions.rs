@@ -11,24 +11,25 @@ use std::hint::black_box;
 use std::process::ExitCode;
 use std::time::Instant;
 
-/// Number of key ranges granted to the user in the case with few grants.
+/// Number of key ranges on which the user has permissions in the smaller of the two benchmark cases.
 const FEW_RANGES: usize = 10;
 const MANY_RANGES: usize = 10_000;
 
-/// Maximum time of a permission check with [`MANY_RANGES`] granted key ranges, as a multiple of the time with
-/// [`FEW_RANGES`].
+/// Maximum ratio between two durations: that of a permission check for a user with [`MANY_RANGES`] granted key ranges,
+/// and that for a user with [`FEW_RANGES`].
 const RATIO_MAX: f64 = 3.0;
 
-/// Number of permission checks per measurement. It is large enough that the checks hit many key ranges instead of
-/// repeating one cached lookup. It is small enough that some measurements finish without the thread being preempted.
+/// Number of permission checks per measurement. The number is large enough that the checks hit many key ranges, instead
+/// of repeating one cached lookup. It is also small enough that some measurements finish before the operating system
+/// preempts the thread.
 const CHECKS: usize = 2_000;
 
 /// Number of measurements. The minimum is reported, because other load on the machine can only make a measurement
 /// slower.
 const ROUNDS: usize = 1_000;
 
-/// An auth state in which the user `alice` is granted disjoint key ranges, and the Range requests to check against that
-/// state.
+/// Input of the permission benchmark. It holds an auth state and the Range requests whose permissions are checked. In
+/// the auth state, the user `alice` has permissions on key ranges that do not overlap.
 struct PermissionFixture {
     state: State,
     caller: Caller,

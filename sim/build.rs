@@ -3,7 +3,8 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// Source paths of the simulator, relative to the workspace root. Only changes to these mark the commit as `-dirty`.
+/// Paths of the simulator's source code, relative to the workspace root. The recorded git commit gets the suffix
+/// `-dirty` only if one of these paths has uncommitted changes.
 const SOURCES: [&str; 12] = [
     ".cargo/config.toml",
     "Cargo.lock",

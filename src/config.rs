@@ -14,12 +14,16 @@ pub use crate::deprecated::config::*;
 /// Default lifetime of a simple token after its last use, the same as etcd's `--auth-token-ttl`.
 pub const TOKEN_TTL: Duration = Duration::from_secs(300);
 
-/// Minimum lifetime of a simple token, in heartbeat intervals. Members report that a token is in use only on raft
-/// ticks, and one lifetime must be long enough for up to four such reports.
+/// Lower limit for the configured lifetime of a simple token, in heartbeat intervals.
+///
+/// A member keeps a token alive by reporting its use to the cluster, up to four times per lifetime. A member can send
+/// such a report only on a raft tick, so a lifetime must span enough ticks.
 pub const TOKEN_TTL_HEARTBEATS_MIN: u32 = 10;
 
-/// Upper bound for the configurable request size limit, in bytes. Raft sends a log entry as one message, and heartbeats
-/// must still reach the peers while that message is being transferred.
+/// Largest value, in bytes, to which the request size limit can be set.
+///
+/// Raft sends a log entry as a single message. That message must be small enough that heartbeats still reach the peers
+/// while it is being transferred.
 pub const REQUEST_BYTES_MAX: usize = 64 << 20;
 
 /// Default limits on the number of live simple tokens. Each token takes about 600 bytes of memory on every member.
@@ -28,24 +32,26 @@ pub const TOKEN_LIMITS: TokenLimits = TokenLimits {
     total: 200_000,
 };
 
-/// Default number of applied entries after which the log is truncated, the same as etcd's `--snapshot-count` since 3.6.
+/// Default number of applied entries after which the raft log is truncated. etcd has used the same default for
+/// `--snapshot-count` since version 3.6.
 pub const SNAPSHOT_COUNT: u64 = 10_000;
 
-/// Default size in bytes of the parts in which the leader sends a snapshot. The leader's other messages are sent
-/// between the parts.
+/// Default size of one snapshot part, in bytes. The leader sends a snapshot in parts, so that it can send its other
+/// raft messages in between.
 pub const SNAPSHOT_PART_BYTES: usize = 1 << 20;
 
 /// Settings for serving watches.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct WatchRules {
-    /// Whether an auth change cancels open watches that have lost their permission. etcd checks the permission only
-    /// when a watch is created.
+    /// Whether the permissions of open watches are checked again after each auth change. If so, a watch is cancelled
+    /// when its caller has lost the permission. etcd checks the permission only when a watch is created.
     pub rechecks: bool,
     /// Interval between progress notifications to an idle watch that has requested them.
     pub progress: Duration,
 }
 
-/// Default watch settings: etcd's progress interval, with permissions rechecked on auth changes.
+/// Default settings for watches. Permissions are checked again after each auth change. Progress notifications are sent
+/// at the same interval as in etcd.
 pub const WATCH_RULES: WatchRules = WatchRules {
     rechecks: true,
     progress: Duration::from_secs(600),
@@ -61,9 +67,10 @@ pub struct ClientRules {
     pub pings: Option<(Duration, Duration)>,
 }
 
-/// Default settings for client connections. If a client disappears without closing its connection, keepalive pings
-/// detect this and its calls are cancelled within 30 seconds. etcd has the same ping timeout, but waits two hours
-/// before it sends a ping.
+/// Default settings for client connections.
+///
+/// If a client disappears without closing its connection, keepalive pings detect this, and the client's calls are
+/// cancelled within 30 seconds. etcd has the same ping timeout, but waits two hours before it sends a ping.
 pub const CLIENT_RULES: ClientRules = ClientRules {
     calls_max: 1_000,
     pings: Some((Duration::from_secs(10), Duration::from_secs(20))),
@@ -84,8 +91,11 @@ pub struct CorruptionCheckConfig {
     pub every: Duration,
 }
 
-/// Default schedule of corruption checks (comparisons of the members' states): once a minute. etcd disables the check
-/// by default because it has to read all data; here a check costs one small RPC per member.
+/// Default schedule of corruption checks, which compare the states of the members. By default a check runs once a
+/// minute.
+///
+/// etcd disables its check by default, because that check has to read all data. In Gatehouse a check costs only one
+/// small RPC per member.
 pub const COMPARISONS: CorruptionCheckConfig = CorruptionCheckConfig {
     at_start: false,
     every: Duration::from_secs(60),
@@ -97,7 +107,8 @@ pub enum Retention {
     /// Keeps all history: automatic compaction is disabled.
     #[default]
     Everything,
-    /// Keeps every revision that was current within this duration, which must not be zero.
+    /// Keeps the history of this length of time: every revision that was the newest at some moment in that period. The
+    /// duration must not be zero.
     Time(Duration),
     /// Keeps this many revisions, at least one.
     Revisions(i64),
@@ -171,8 +182,10 @@ fn hash_to_id(parts: &[&str]) -> u64 {
 /// Required configuration of one member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Config {
-    /// Whether this member joins a running cluster (`--initial-cluster-state existing`). If so, `cluster_id` and
-    /// `member_id` are 0 here. The real ids come from the store or, on the first start, from the peers.
+    /// Whether this member joins a running cluster (`--initial-cluster-state existing`).
+    ///
+    /// If it does, the fields `cluster_id` and `member_id` are 0. The member reads the real ids from its store. On its
+    /// first start, it gets them from its peers.
     pub joins: bool,
     /// Cluster id: a hash of all initial members and the cluster token.
     pub cluster_id: u64,
@@ -180,7 +193,7 @@ pub struct Config {
     pub name: String,
     /// Client URLs that this member advertises.
     pub advertise_client: Vec<String>,
-    /// Raft id of this member. It is the id of an element of `members`.
+    /// Raft id of this member. One of the entries in `members` has this id.
     pub member_id: u64,
     /// All initial members of the cluster, including this one, ordered by id.
     pub members: Vec<Member>,
@@ -190,18 +203,20 @@ pub struct Config {
     pub listen_peer: Vec<SocketAddr>,
     /// Heartbeat interval, which is also the length of one raft tick.
     pub heartbeat: Duration,
-    /// Election timeout: the time that a follower waits for a leader. At least five heartbeat intervals.
+    /// Election timeout: how long a follower waits to hear from a leader before it starts an election. It must be at
+    /// least five heartbeat intervals.
     pub election: Duration,
     /// bcrypt cost of new password hashes, 4 to 31.
     pub bcrypt_cost: u32,
     /// Maximum number of passwords that are verified or hashed concurrently.
     pub password_workers: usize,
-    /// Lifetime of a simple token after its last use; at least [`TOKEN_TTL_HEARTBEATS_MIN`] heartbeat intervals.
+    /// Lifetime of a simple token after its last use. It must be at least [`TOKEN_TTL_HEARTBEATS_MIN`] heartbeat
+    /// intervals.
     ///
-    /// All members must use the same value. A member with a longer lifetime reports token uses less often, so a leader
-    /// with a shorter lifetime would expire tokens that are still in use.
+    /// All members must use the same value. A member tells the leader that a token is in use at intervals that grow
+    /// with this value. A leader with a smaller value would therefore expire tokens that are still in use.
     pub token_ttl: Duration,
-    /// Limits on the number of simple tokens, applied to logins at this member.
+    /// Limits on the number of simple tokens. They are enforced for the logins that this member receives.
     pub token_limits: TokenLimits,
     /// Whether a client without a token is identified by the CN of its certificate (`--client-cert-auth`).
     pub certificate_names: bool,
@@ -209,13 +224,13 @@ pub struct Config {
     pub watch: WatchRules,
     /// Maximum number of operations in one branch of a transaction.
     pub max_txn_ops: usize,
-    /// Maximum size of a request from this member's clients, in bytes. The limit does not apply to log entries for
-    /// requests that other members have accepted.
+    /// Maximum size of a request that this member accepts from a client, in bytes. If another member has accepted a
+    /// larger request, this member still replicates and applies it.
     pub max_request_bytes: usize,
     /// Number of applied entries after which the log is truncated, at least 1. The value may differ between members.
     pub snapshot_count: u64,
-    /// Storage quota, in bytes of keys and values including all retained versions. Once it is reached, the cluster
-    /// rejects writes that add data.
+    /// Storage quota in bytes. It counts the keys and values of all versions that have not been compacted. Once the
+    /// quota is reached, the cluster rejects writes that add data.
     pub quota_bytes: u64,
     /// Target size in bytes of the parts in which a snapshot is sent. A part is larger if a single database row exceeds
     /// this size. Simulations use small parts.
@@ -252,10 +267,13 @@ pub struct ExtraConfig {
 /// Version settings of a member, for rolling upgrades.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct VersionConfig {
-    /// Version that the member advertises to its peers. The cluster version does not rise above it.
+    /// Server version that this member advertises to its peers. The cluster version, which is the newest version that
+    /// all members support, cannot be higher than this.
     pub version: Version,
-    /// Whether the other initial members of the cluster may run a different version than this one. Outside a
-    /// simulation, a member cannot know this before it has connected to them, so the default there is true.
+    /// Whether the other initial members of the cluster may run a different server version than this member.
+    ///
+    /// A real member cannot know their versions before it has connected to them, so the default is true. In a
+    /// simulation the default is false.
     pub beside_others: bool,
 }
 
@@ -269,8 +287,10 @@ impl Default for VersionConfig {
 }
 
 impl VersionConfig {
-    /// Returns the cluster version with which a new cluster of `members` members starts. It is the oldest supported
-    /// version if other members may run a different version, and this member's version otherwise.
+    /// Returns the initial cluster version for a new cluster that has `members` members.
+    ///
+    /// If the other members may run a different server version, the result is the oldest supported version. Otherwise
+    /// it is this member's own version.
     pub(crate) fn initial_cluster_version(self, members: usize) -> Version {
         match self.beside_others && members > 1 {
             true => Version::OLDEST,
@@ -283,8 +303,8 @@ impl VersionConfig {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct HttpRules {
-    /// Dedicated HTTP listeners for clients. If there are any, the listeners of [`Config::listen_client`] serve only
-    /// gRPC.
+    /// Listeners that serve only the HTTP (non-gRPC) requests of clients. If this list is not empty, the main client
+    /// listeners in [`Config::listen_client`] serve only gRPC.
     pub listen_client: Vec<HttpAddress>,
     /// Listeners that serve only metrics and health checks.
     pub listen_metrics: Vec<HttpAddress>,
@@ -294,7 +314,8 @@ pub struct HttpRules {
     pub origins: Vec<String>,
     /// Host names accepted in requests without TLS. `*` or an empty list accepts every name.
     pub hosts: Vec<String>,
-    /// Whether etcd's v2 API is served (`Some`), and where the permissions of its requests are checked.
+    /// Whether etcd's v2 API is served, and where the permissions of its requests are checked. `None` disables the v2
+    /// API.
     pub v2: Option<V2Auth>,
 }
 
@@ -321,8 +342,8 @@ pub struct HttpAddress {
 }
 
 impl Config {
-    /// Returns how long a request may wait for its proposal to be applied or for the member to catch up: 5 s plus two
-    /// election timeouts, as in etcd.
+    /// Returns the timeout of a request: 5 s plus two election timeouts, as in etcd. It limits how long a request waits
+    /// for its proposal to be applied, or for the member to catch up.
     pub fn request_timeout(&self) -> Duration {
         Duration::from_secs(5) + 2 * self.election
     }

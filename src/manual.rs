@@ -11,8 +11,8 @@ use std::process::ExitCode;
 
 pub use crate::deprecated::manual::*;
 
-/// Writes the man pages and shell completions if the program was run as `PROGRAM manual DIRECTORY`, and returns the
-/// exit code. Returns `None` for any other command line.
+/// Handles the command line `PROGRAM manual DIRECTORY`: writes the program's man pages and shell completions to
+/// `DIRECTORY`, and returns the exit code. Returns `None` if the program was started with any other arguments.
 pub fn generate_if_requested(command: Command) -> Option<ExitCode> {
     let args: Vec<OsString> = std::env::args_os().skip(1).collect();
     let [first, directory] = args.as_slice() else {

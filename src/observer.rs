@@ -17,7 +17,7 @@ pub enum ObservedEvent<'a> {
     },
     /// The member became leader or stepped down.
     Role {
-        /// The raft term.
+        /// The raft term in which the member became leader or stepped down.
         term: u64,
         /// Whether the member is now the leader.
         leader: bool,
@@ -25,46 +25,48 @@ pub enum ObservedEvent<'a> {
     /// The member removed stale entries from the end of its log. This happens when a new leader replaces a conflicting
     /// suffix of the log with fewer entries, which leaves old entries beyond the new end.
     TailRemoved {
-        /// Index of the first removed entry.
+        /// Index of the first raft log entry that was removed.
         first: u64,
-        /// Index of the last removed entry.
+        /// Index of the last raft log entry that was removed.
         last: u64,
     },
-    /// The member proposed a log entry for a client's call. If the call is proposed again, this event is reported again
-    /// with a new request id.
+    /// The member proposed a raft log entry for a client's call. If the member has to repeat the proposal, it reports
+    /// this event again with a new request id.
     Proposed {
         /// The client's `x-request-id`, empty if it sent none.
         call: &'a str,
-        /// The request id in the log entry.
+        /// The request id that the proposed raft log entry contains.
         request_id: u64,
     },
-    /// The member proposed one step of a Lock or Election call. Such a call needs several proposals.
+    /// The member proposed a log entry as one step of a call to etcd's Lock or Election service. A member executes such
+    /// a call as several proposals.
     Step {
         /// The client's `x-request-id`, empty if it sent none.
         call: &'a str,
-        /// The request id in the log entry.
+        /// The request id that the proposed raft log entry contains.
         request_id: u64,
-        /// The proposed operation, which runs on behalf of the same client.
+        /// The proposed operation. It is executed with the identity of the client that made the Lock or Election call.
         op: &'a Op,
     },
     /// A log entry was applied. Its effects are not yet durable or visible to readers.
     Applied {
         /// The entry's term.
         term: u64,
-        /// The entry's command; `None` for an entry that raft created itself.
+        /// The command in the log entry. It is `None` for an entry that the raft library created itself.
         command: Option<&'a Command>,
-        /// Result and effects of the entry.
+        /// Result of applying the log entry, and its effects on the state.
         applied: &'a AppliedEntry,
         /// Metadata of the state machine, such as the applied index and the auth revision, after the log entry was
         /// applied.
         meta: StateMeta,
     },
-    /// Old entries were truncated from the start of the log.
+    /// The member removed old entries from the start of its raft log.
     Truncated {
         /// New first index of the log. All earlier entries have been applied.
         first_index: u64,
     },
-    /// A snapshot transfer finished: the receiver has the whole snapshot or no longer needs it.
+    /// The member has finished sending a raft snapshot to a peer. The peer either has the whole snapshot or no longer
+    /// needs it.
     SnapshotSent {
         /// Raft id of the receiver.
         to: u64,
@@ -73,23 +75,24 @@ pub enum ObservedEvent<'a> {
     },
     /// A snapshot replaced the member's state. The new state is durable but not yet visible to readers.
     Installed {
-        /// Metadata of the installed state.
+        /// Metadata of the state that the snapshot installed, such as its applied index and auth revision.
         meta: StateMeta,
     },
-    /// The member ran a self-check on the in-memory state that it derives from stored data, by comparing it with a
-    /// freshly derived copy such as a restart would build.
+    /// The member has checked its own in-memory state. It derived a fresh copy of that state from its stored data, as a
+    /// restart would, and compared the two.
     Compared {
-        /// Applied index at which the self-check ran.
+        /// Applied index at which the member compared its in-memory state with a freshly derived copy.
         index: u64,
-        /// Whether the in-memory state equals the freshly derived copy.
+        /// Whether the member's in-memory state equals a copy that was freshly derived from its stored data.
         equal: bool,
     },
-    /// The member made its state at this applied index visible to readers.
+    /// The member has made a newer state visible to readers. `index` is the applied index of that state.
     Published {
         /// Applied index of the state that became visible.
         index: u64,
     },
-    /// A call was answered from the member's state at this applied index, without proposing a log entry.
+    /// The member answered a call from its local state, without proposing a log entry. `index` is the applied index of
+    /// that state.
     Served {
         /// The client's `x-request-id`, empty if it sent none.
         call: &'a str,
@@ -106,7 +109,8 @@ pub trait Observer: Send + Sync + 'static {
     /// Called when the member sends its vote for `candidate` in `term`. The vote must survive any later restart.
     fn voted(&self, _term: u64, _candidate: u64) {}
 
-    /// Called at startup with the raft term and vote that the member loaded from disk. A candidate of 0 means no vote.
+    /// Called at startup with the raft term and vote that the member loaded from disk. `candidate` is the member that
+    /// it voted for in that term, or 0 if it has not voted.
     fn recalled(&self, _term: u64, _candidate: u64) {}
 }
 

@@ -5,39 +5,45 @@
 //! The active bug is thread-local, because each simulation runs on one thread. Bug names must stay stable: they appear
 //! on the command line (`--bug authn-changepw-toctou/a`), in reports and in stored plans.
 
-/// A planted bug: a known bug that the simulator can switch on to test that the checker detects it. Each variant
-/// documents the faulty behaviour and the checker properties (see `scenarios/README.md`) that must detect it.
+/// A planted bug: a known bug that the simulator can switch on in the server, to test that the history checker detects
+/// it.
+///
+/// The comment on each variant describes the faulty behaviour. It also names the properties whose violation reveals the
+/// bug. A property is a rule that the checker tests, such as P6; `scenarios/README.md` lists them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Bug {
-    /// Applying a login issues a token although the user's credential epoch has changed since the password was
-    /// verified, for example through a password change. Detected by property P6 (token invalidation).
+    /// Applying a login issues a token even if the user's password was changed after the login verified it. The bug
+    /// skips the check of the user's credential epoch, a number that increases with a password change and similar
+    /// events. Detected by property P6 (token invalidation).
     AuthnChangepwToctouA,
-    /// Login verifies the password against this member's local state without waiting for a ReadIndex, so it can reject
-    /// a correct password. Detected by property P5 (login).
+    /// A login verifies the password against the member's possibly stale state, without first waiting for a ReadIndex.
+    /// It can therefore reject a correct password. Detected by property P5 (login).
     AuthnChangepwToctouB,
-    /// Login reads the user's credential epoch, which a password change advances, after verifying the password instead
-    /// of before. Detected by property P6 (token invalidation).
+    /// A login reads the user's credential epoch too late: after it has verified the password instead of before. The
+    /// epoch is a number that increases with each password change, so the login misses a change made during the
+    /// verification. Detected by property P6 (token invalidation).
     AuthnChangepwToctouC,
-    /// A lagging member looks a token up one log entry too early: it waits for the entry before the login that issued
-    /// the token, not for the login itself (etcd #18437). Detected by property P7 (valid tokens).
+    /// A lagging member stops catching up one log entry too early before it looks up a token. It has not yet applied
+    /// the login that issued the token, so it rejects the token (etcd #18437). Detected by property P7 (valid tokens).
     TokenActivationLag,
     /// A password change does not revoke the user's tokens. Detected by property P6 (token invalidation).
     CredentialChangeKeepsTokensA,
-    /// Deleting a user does not revoke its tokens, so they become valid for a new user with the same name. Detected by
-    /// property P6 (token invalidation).
+    /// Deleting a user does not revoke the user's tokens. If a new user with the same name is created, the old tokens
+    /// are valid for that user. Detected by property P6 (token invalidation).
     CredentialChangeKeepsTokensB,
     /// Disabling auth does not revoke tokens, so they are valid again once auth is re-enabled. Detected by property P6
     /// (token invalidation).
     DisableKeepsTokensA,
     /// A login issues a token while auth is disabled. Detected by property P5 (login).
     DisableKeepsTokensB,
-    /// A member starts with an empty token table. Detected by properties P7 (valid tokens) and P9 (member agreement).
+    /// A member forgets all simple tokens when it restarts. Detected by properties P7 (valid tokens) and P9 (member
+    /// agreement).
     TokenTableVolatile,
     /// The member that receives a write authorises it against its local state, and the permission is not checked again
     /// when the log entry is applied. Detected by properties P2 (revocation) and P1 (decision in log order).
     StaleMemberCheckA,
-    /// A follower keeps using the auth-enabled flag that it read at startup. Detected by properties P2 (revocation) and
-    /// P1 (decision in log order).
+    /// A follower does not notice that auth has been enabled, because it keeps using the setting that it read at
+    /// startup. Detected by properties P2 (revocation) and P1 (decision in log order).
     StaleMemberCheckB,
     /// A linearizable read is authorised against the member's local state before the ReadIndex wait instead of after
     /// it. Detected by properties P2 (revocation) and P3 (granted access).
@@ -51,17 +57,18 @@ pub enum Bug {
     /// The state machine trusts the user name in a log entry and does not check that the caller's credential is still
     /// valid. Detected by property P6 (token invalidation).
     AuthRevisionIgnoredA,
-    /// A key-value call is executed regardless of the auth revision in its JWT. Detected by property P1 (decision in
-    /// log order).
+    /// A key-value call is executed even if its JWT contains an outdated auth revision. Detected by property P1
+    /// (decision in log order).
     AuthRevisionIgnoredB,
     /// An expired JWT is still accepted, as it would be by a token cache that never checks the clock (nomad #14922).
     /// Detected by property P17 (liveness and expiry).
     ClaimExpiryIgnored,
-    /// A lagging member on which auth is still disabled treats a caller with a JWT as anonymous, although auth is
-    /// enabled by the time the call is authorised. Detected by property P8 (caller identity).
+    /// A lagging member that has not yet seen auth being enabled ignores a caller's JWT. The call is later authorised
+    /// as anonymous, although auth is enabled by then. Detected by property P8 (caller identity).
     ClaimIgnoredWhileOff,
-    /// The state machine rejects a key-value request if any auth change was applied after its token was looked up, even
-    /// a change that concerns another user. etcd behaves this way. Detected by property P18 (unrelated auth changes).
+    /// The state machine rejects a key-value request if any auth change was applied between the lookup of the request's
+    /// token and the request itself. It does so even if the change concerns another user. etcd behaves this way.
+    /// Detected by property P18 (unrelated auth changes).
     StaleStampRefused,
     /// A serializable range request is authorised against one version of the state, but reads its data from a later
     /// version. Detected by property P4 (serializable reads).
@@ -81,7 +88,7 @@ pub enum Bug {
     /// Only the success branch of a nested transaction is checked for permissions. Detected by properties P12
     /// (confidentiality) and P1 (decision in log order).
     NestedTxnUncheckedB,
-    /// The compare conditions of a nested transaction are not checked for permissions. Detected by property P12
+    /// The permission check skips the compare conditions of a nested transaction. Detected by property P12
     /// (confidentiality).
     NestedTxnUncheckedC,
     /// A permission for a key range also grants access to the range's exclusive end key. Detected by property P14 (key
@@ -90,79 +97,85 @@ pub enum Bug {
     /// A request for a key range is allowed if both ends of the range are permitted, even if keys in between are not.
     /// Detected by property P14 (key ranges).
     RangeMergeEdgesB,
-    /// A permission for a single key is lost if the key lies in or next to a key range that is already granted.
-    /// Detected by property P14 (key ranges).
+    /// A permission for a single key is ignored if the key lies inside a key range that is already granted, or directly
+    /// next to such a range. Detected by property P14 (key ranges).
     RangeMergeEdgesC,
     /// A permission for an open-ended key range grants nothing. Detected by property P14 (key ranges).
     RangeMergeEdgesD,
     /// While auth is enabled, the user `root` can be deleted or lose its role. Detected by property P16
     /// (administration).
     RootUnprotected,
-    /// A log entry that expires a token removes it even if the token was reported as used after that entry was
-    /// proposed. Detected by property P7 (valid tokens).
+    /// A log entry that expires an unused token removes the token even if a member has reported a new use since the
+    /// entry was proposed. Detected by property P7 (valid tokens).
     TokenLifetimeA,
     /// The leader never proposes token expiry. Detected by property P17 (liveness and expiry).
     TokenLifetimeB,
-    /// A login that exceeds the token limit evicts the user's newest existing token instead of the least recently used
-    /// one. Detected by properties P6 (token invalidation) and P7 (valid tokens).
+    /// A login that exceeds the user's token limit evicts the user's most recently used token instead of the least
+    /// recently used one. Detected by properties P6 (token invalidation) and P7 (valid tokens).
     TokenLifetimeC,
-    /// Responses are sent before the data that they acknowledge is durable. Detected after a power cut by property P11
-    /// (durability and delivery), or by P9 (member agreement) if another entry has replaced a lost one.
+    /// A member sends responses before the data that they acknowledge is durable. Detected after a power cut by
+    /// property P11 (durability and delivery). If another log entry has taken the place of a lost one, P9 (member
+    /// agreement) detects it.
     CommitSkipsSync,
-    /// When a new leader replaces a member's conflicting log entries with fewer entries, the leftover stale entries
-    /// stay in the store. Detected by property P11 (durability and delivery) after a restart.
+    /// A new leader replaces a member's conflicting log entries with a smaller number of entries. The stale entries
+    /// beyond the new end of the log are not deleted from the store. Detected by property P11 (durability and delivery)
+    /// after a restart.
     ConflictingTailKept,
-    /// The applied index is not stored together with auth changes, so a member applies them again after a crash.
-    /// Detected by property P9 (member agreement).
+    /// When a member stores auth changes, it does not store the new applied index with them. After a crash, it
+    /// therefore applies those changes a second time. Detected by property P9 (member agreement).
     AuthIndexNotAtomic,
     /// Installing a snapshot keeps the permission cache of the previous state. Detected by property P10 (derived data).
     PermCacheStaleAfterSnapshotA,
     /// Installing a snapshot leaves the permission cache empty, so the member denies every user except admins. Detected
     /// by property P10 (derived data).
     PermCacheStaleAfterSnapshotB,
-    /// A starting member does not load the auth-enabled flag and relies on log replay to set it. Detected by properties
-    /// P10 (derived data), P2 (revocation) and P9 (member agreement).
+    /// At startup, a member does not load the stored flag that says whether auth is enabled. It assumes that auth is
+    /// disabled, unless replaying the log happens to enable it. Detected by properties P10 (derived data), P2
+    /// (revocation) and P9 (member agreement).
     EnabledFlagLostOnBoot,
     /// Every restart increments the stored auth revision. Detected by property P9 (member agreement).
     AuthRevBumpOnBoot,
     /// A starting member leaves its permission cache empty, so it denies every user except admins. Detected by property
     /// P10 (derived data).
     PermCacheEmptyAfterBoot,
-    /// The applied index is not stored for a batch whose log entries were all rejected. The member then truncates its
-    /// log beyond the stored applied index. Detected by property P11 (durability and delivery).
+    /// A member does not store its applied index after a batch of log entries that were all rejected. It can later
+    /// truncate its raft log past the applied index that it has stored. Detected by property P11 (durability and
+    /// delivery).
     DeniedEntrySkipsIndex,
     /// LeaseTimeToLive returns the keys attached to a lease even if the caller may not read them. Detected by property
     /// P12 (confidentiality).
     LeaseKeysLeak,
-    /// A put with a lease returns the previous value without requiring read permission. Detected by property P12
-    /// (confidentiality).
+    /// A put that attaches a lease returns the key's previous value even if the caller has no read permission. Detected
+    /// by property P12 (confidentiality).
     PrevKvUnguardedA,
-    /// A range deletion with `prev_kv` requires read permission for its first key only. Detected by property P14 (key
-    /// ranges).
+    /// For a range deletion with `prev_kv`, only the read permission for the first key of the range is checked.
+    /// Detected by property P14 (key ranges).
     PrevKvUnguardedB,
-    /// Only the member that proposed a lease expiry applies it as an internal operation. The other members reject it as
-    /// an anonymous request. Detected by property P9 (member agreement).
+    /// Members disagree about a lease expiry. The member that proposed it applies it as an internal operation, while
+    /// the other members reject it as a request from an anonymous caller. Detected by property P9 (member agreement).
     InternalOpIdentityMixed,
-    /// Auth changes do not cancel open watches that lose their permission. Detected by property P13 (watch
+    /// A watch stays open after an auth change has removed its caller's permission. Detected by property P13 (watch
     /// permissions).
     WatchSurvivesRevocation,
-    /// An open-ended watch is authorised as if it covered its first key only. Detected by property P14 (key ranges),
-    /// and by P13 (watch permissions) if the permission was revoked.
+    /// For a watch on a key range without an end, only the permission for the first key is checked. Detected by
+    /// property P14 (key ranges). If the permission was revoked, P13 (watch permissions) also detects it.
     WatchRangeRewritten,
-    /// A member stores the caller's identity in one variable that all calls share, so a serializable read is authorised
-    /// as the most recent caller. Detected by property P4 (serializable reads).
+    /// A member stores the caller's identity in one variable that all calls share. A serializable read is therefore
+    /// authorised with the identity of whichever caller arrived last. Detected by property P4 (serializable reads).
     SharedIdentitySlotA,
-    /// A member stores the caller's identity in one variable that all calls share and does not clear it, so an
-    /// anonymous write inherits the identity of the previous write. Detected by property P8 (caller identity).
+    /// A member stores the caller's identity in one variable that all calls share, and never clears the variable. An
+    /// anonymous write therefore runs as the user who made the previous write. Detected by property P8 (caller
+    /// identity).
     SharedIdentitySlotB,
-    /// A read whose caller has a stale auth revision looks the caller up again until the revision is current. For an
-    /// anonymous caller, this loop never ends. Detected by property P17 (liveness and expiry).
+    /// A read repeats the lookup of its caller for as long as the caller's auth revision is older than the member's. An
+    /// anonymous caller always has auth revision 0, so the loop never ends. Detected by property P17 (liveness and
+    /// expiry).
     OldRevisionRetrySpin,
     /// The write-ahead log (journal) is written but not synced. Detected by property P11 (durability and delivery)
     /// after a power cut.
     JournalUnsynced,
-    /// The write-ahead log refers to large values in a separate file that has been written but not synced. Detected by
-    /// property P11 (durability and delivery) after a power cut.
+    /// Large values are stored in a separate file, to which the write-ahead log refers. With this bug, that file is
+    /// written but not synced. Detected by property P11 (durability and delivery) after a power cut.
     BlobsUnsynced,
     /// Replay of the write-ahead log discards the last record as if it were torn. Detected by property P11 (durability
     /// and delivery) after a restart.
@@ -173,56 +186,61 @@ pub enum Bug {
     /// A membership change is applied to raft's configuration although the state machine has rejected it. Detected by
     /// property P10 (derived data).
     RefusedChangeReachesRaft,
-    /// Admin calls without a log entry (MoveLeader, Defragment, Downgrade) are executed for any caller, as in etcd
-    /// before 3.5.28 (CVE-2026-33413). Detected by property P16 (administration), and by P2 (revocation) for an
-    /// anonymous caller.
+    /// Any caller may make the admin calls that have no log entry: MoveLeader, Defragment and Downgrade. etcd had this
+    /// bug before 3.5.28 (CVE-2026-33413). Detected by property P16 (administration). If the caller is anonymous, P2
+    /// (revocation) also detects it.
     MaintenanceUnguardedA,
-    /// The state machine lets any caller compact, raise and clear alarms, and change the membership. etcd had this bug
-    /// for compaction and alarms. Detected by property P16 (administration), and by P2 (revocation) for an anonymous
-    /// caller.
+    /// The state machine lets any caller compact, raise or clear an alarm, and change the membership. etcd had this bug
+    /// for compaction and alarms. Detected by property P16 (administration). If the caller is anonymous, P2
+    /// (revocation) also detects it.
     MaintenanceUnguardedB,
-    /// Calls that should be open to any authenticated user require the role `root`, as in etcd's first fix for
-    /// unguarded maintenance calls (#21549). Detected by property P16 (administration).
+    /// Calls that any authenticated user should be allowed to make require the role `root`. etcd made this mistake when
+    /// it first added permission checks to its maintenance calls (etcd #21549). Detected by property P16
+    /// (administration).
     MaintenanceUnguardedC,
     /// Automatic compaction compacts to the newest revision instead of the oldest one that must be kept. Detected by
     /// property P17 (liveness and expiry).
     AutoCompactionA,
-    /// The leader does not compact revisions that are older than the auto-compaction retention. Detected by property
-    /// P17 (liveness and expiry).
+    /// Automatic compaction does not happen: the leader keeps revisions that are older than the configured retention.
+    /// Detected by property P17 (liveness and expiry).
     AutoCompactionB,
-    /// A member that catches up on many logins deadlocks (etcd #7492). Applying a login waits for space in a queue that
-    /// only the token expiry timer drains, and that timer waits for the apply to finish. Detected by property P17
-    /// (liveness and expiry).
+    /// A member deadlocks when it has to apply many logins to catch up (etcd #7492). Applying a login waits for free
+    /// space in a queue. Only the token expiry timer empties that queue, but the timer waits until the login has been
+    /// applied. Detected by property P17 (liveness and expiry).
     TokenKeeperLockCycle,
-    /// A client that waits for a lock gets it as soon as the key of the waiter just ahead of it is deleted, even if
-    /// earlier waiters remain. Detected by property P19 (locks and elections).
+    /// A client that waits for a lock acquires it as soon as the key directly ahead of it in the lock's queue is
+    /// deleted. This happens even if other keys are still ahead of it. Detected by property P19 (locks and elections).
     LockForWhoeverWakes,
-    /// When a client stops waiting for a lock, its key stays in the lock's queue. Detected by property P19 (locks and
-    /// elections).
+    /// A client's key stays in the lock's queue after the client has stopped waiting for the lock. Detected by property
+    /// P19 (locks and elections).
     LockKeyStays,
     /// In the Election service, a former winner can still call Proclaim after another candidate has won. Detected by
     /// property P19 (locks and elections).
     ElectedForEver,
-    /// A v2 API request is authorised by the receiving member against its local state, as in etcd. Detected by property
-    /// P20 (v2 API).
+    /// The member that receives a v2 API request checks the permission against its own, possibly stale state, as etcd
+    /// does. Detected by property P20 (v2 API).
     V2DecidedByReceiver,
-    /// A member without data bootstraps without asking its peers whether it has run before. It then votes although it
-    /// has lost the entries that it acknowledged. Detected by property P11 (durability and delivery).
+    /// A member with an empty data directory starts as a new member, without asking its peers whether it has run
+    /// before. If it has lost its data, it then votes without the log entries that it once acknowledged. Detected by
+    /// property P11 (durability and delivery).
     BlankVotesAtOnce,
-    /// Log entries that need a newer server version are proposed while members with an older version remain. An older
-    /// member stops when it reaches such an entry. Detected by property P11 (durability and delivery).
+    /// A log entry that only a newer server version understands is proposed while the cluster still has members with an
+    /// older version. Such a member stops when it reaches the entry. Detected by property P11 (durability and
+    /// delivery).
     NewerEntryTooEarly,
-    /// A raft vote is sent without being written to disk, unless new log entries happen to be written at the same time.
-    /// Detected by property P11 (durability and delivery).
+    /// A member sends its raft vote without first writing it to disk. The vote is stored only if new log entries happen
+    /// to be written at the same time. Detected by property P11 (durability and delivery).
     VoteNotStored,
-    /// A leader appends a proposal that a follower forwarded for an earlier term. The follower also proposes it again,
-    /// so it can be applied twice. Detected by property P11 (durability and delivery).
+    /// A follower forwards a proposal to the leader of one term, and the leader appends it although a later term has
+    /// begun. The follower also sends the proposal again, so it can be applied twice. Detected by property P11
+    /// (durability and delivery).
     ForwardedInAnyTerm,
-    /// Every leader serves reads without a ReadIndex, which is safe only in a single-member cluster. Detected by the
-    /// linearizability check, property P2 (revocation) or P3 (granted access).
+    /// A leader serves linearizable reads without confirming its leadership through a ReadIndex. That shortcut is safe
+    /// only in a single-member cluster. Detected by the linearizability check, property P2 (revocation) or P3 (granted
+    /// access).
     LeaderReadsAlone,
-    /// The write permission of a client that waits for a lock is not rechecked. Detected by property P19 (locks and
-    /// elections).
+    /// A client's write permission is checked when the client starts to wait for a lock, but not again afterwards.
+    /// Detected by property P19 (locks and elections).
     LockOutlivesPermission,
     /// A compaction to revision R also removes the key versions that were overwritten at R + 1, which reads at R still
     /// need. Detected by the linearizability check or property P4 (serializable reads).
@@ -230,8 +248,8 @@ pub enum Bug {
     /// A put with `ignore_lease` detaches the key from its lease. Detected by the linearizability check, property P1
     /// (decision in log order) or P4 (serializable reads).
     RequestOptionsA,
-    /// A transaction's compare condition on a key range requires permission for the range's first key only. Detected by
-    /// property P12 (confidentiality) or P14 (key ranges).
+    /// For a transaction's compare condition on a key range, only the permission for the first key of the range is
+    /// checked. Detected by property P12 (confidentiality) or P14 (key ranges).
     RequestOptionsB,
     /// A watch with `prev_kv` receives delete events without the previous key-value pair. Detected by property P11
     /// (durability and delivery).
@@ -242,14 +260,14 @@ pub enum Bug {
     /// A restarting member serves from its store before it has replayed its log. Detected by property P4 (serializable
     /// reads).
     ServesWhileStartingA,
-    /// A member without data serves from the empty state before it has caught up. Detected by property P4 (serializable
-    /// reads).
+    /// A member that starts without data answers requests from its empty state, before it has caught up with the
+    /// cluster. Detected by property P4 (serializable reads).
     ServesWhileStartingB,
     /// A watch receives progress notifications with a revision below its start revision. Detected by property P11
     /// (durability and delivery).
     ProgressBelowStart,
-    /// Each lease renewal on a keep-alive stream waits until the previous one is committed. Detected by property P21
-    /// (lease renewal).
+    /// A member handles the renewals on a keep-alive stream one at a time: each renewal waits until the previous one is
+    /// committed. Detected by property P21 (lease renewal).
     KeepAlivesOneAtATime,
     /// After a snapshot, a watch receives events from before its start revision (etcd #15271). Detected by property P11
     /// (durability and delivery).
@@ -257,17 +275,19 @@ pub enum Bug {
     /// A watch receives the second change of a transaction twice (etcd #17247). Detected by property P11 (durability
     /// and delivery).
     WatchEventDuplicated,
-    /// A watch whose event queue is full drops an event instead of reading it from the store later (etcd #17529).
-    /// Detected by property P11 (durability and delivery).
+    /// If the event queue of a watch is full, the watch loses an event. A correct watch would read that event from the
+    /// store later (etcd #17529). Detected by property P11 (durability and delivery).
     WatchEventStarved,
     /// A write transaction that reads at a compacted revision is not rejected (etcd #18667). Detected by property P1
     /// (decision in log order).
     CompactedReadInTxn,
-    /// A watch stays open when its member installs a snapshot, although the log entries that the snapshot skips revoked
-    /// the watch's permission and then granted it again. Detected by property P13 (watch permissions).
+    /// A watch stays open when its member installs a snapshot that contains auth changes. This is wrong if the log
+    /// entries that the snapshot replaces revoked the watch's permission and then granted it again. Detected by
+    /// property P13 (watch permissions).
     WatchSurvivesSnapshot,
-    /// The key of a client that stops waiting for a lock stays behind if the client's token expires between the
-    /// proposal of the deletion and its application. Detected by property P19 (locks and elections).
+    /// When a client stops waiting for a lock, the member proposes to delete the client's key from the lock's queue. If
+    /// the client's token expires before that deletion is applied, the member does not retry, and the key stays.
+    /// Detected by property P19 (locks and elections).
     LockCleanupGivesUp,
     /// Peer connections time out after one second, regardless of the election timeout and even while data is arriving.
     /// Detected by property P22 (progress when slow).
@@ -278,12 +298,13 @@ pub enum Bug {
     /// A compaction removes all old key versions at once while its log entry is applied, which blocks the event loop.
     /// Detected by property P23 (maintenance without elections).
     CompactionInOneStep,
-    /// Defragmentation syncs the applied index without the newest writes, so that a crash lowers the revision (etcd
-    /// #14685). Detected by the linearizability check, property P9 (member agreement) or P11 (durability and delivery).
+    /// Defragmentation makes the applied index durable, but not the newest writes that this index covers. After a
+    /// crash, the member therefore has a lower revision than before (etcd #14685). Detected by the linearizability
+    /// check, property P9 (member agreement) or P11 (durability and delivery).
     DefragmentStoresIndexOnly,
-    /// After a crash during a compaction, a member derives its current revision from the newest key version that
-    /// survives the compaction (etcd #17780). Detected by property P9 (member agreement), P10 (derived data) or P11
-    /// (durability and delivery).
+    /// A member that restarts after a crash during a compaction ignores its stored revision. It uses the revision of
+    /// the newest key version that the compaction keeps, which can be lower (etcd #17780). Detected by property P9
+    /// (member agreement), P10 (derived data) or P11 (durability and delivery).
     RevisionFromLiveVersions,
     /// If a snapshot arrives before the previous one is installed, its data is written on top of the previous one's
     /// instead of replacing it (modelled on etcd #18055). Detected by property P9 (member agreement).
@@ -389,8 +410,8 @@ impl Bug {
         Bug::SnapshotStagingKept,
     ];
 
-    /// Returns the bug's name on the command line and in reports: `slug`, or `slug/x` for one of several variants of a
-    /// bug.
+    /// Returns the bug's name, as used on the command line and in reports. An example is `root-unprotected`. If a bug
+    /// has several variants, the name ends with a slash and a letter, as in `token-lifetime/a`.
     #[expect(clippy::too_many_lines, reason = "a table with one line for each bug")]
     pub fn slug(self) -> &'static str {
         match self {
@@ -491,8 +512,8 @@ impl Bug {
         }
     }
 
-    /// Returns the ids of the checker properties (see `scenarios/README.md`) that are expected to detect this bug. At
-    /// least one of them must do so.
+    /// Returns the ids of the checker properties that this bug is expected to violate, such as `P6` (see
+    /// `scenarios/README.md`). The bug counts as detected if the checker reports a violation of at least one of them.
     #[expect(
         clippy::too_many_lines,
         reason = "one table with an entry for each bug"
@@ -585,8 +606,8 @@ impl Bug {
         }
     }
 
-    /// Returns the bugs that `name` selects: one variant for `slug/x`, all variants for `slug`, and none for an unknown
-    /// name.
+    /// Returns the planted bugs that `name` selects. A full name such as `token-lifetime/a` selects one variant of a
+    /// bug. A name without the letter, such as `token-lifetime`, selects all variants. An unknown name selects nothing.
     pub fn named(name: &str) -> Vec<Bug> {
         let selects = |bug: &Bug| {
             bug.slug() == name

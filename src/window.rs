@@ -2,7 +2,8 @@
 //! each point, and it counts how often the point is reached. In a real build [`pass`] is an empty future that the
 //! optimiser removes.
 
-/// A point in the server where the simulator can add a delay, named after the steps before and after it.
+/// A delay window: a point between two steps of the server where the simulator can add a delay. Each variant is named
+/// after the step before the point and the step after it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum DelayWindow {
     /// In a login, after the password is verified and before the `Authenticate` log entry is proposed.
@@ -44,8 +45,8 @@ impl DelayWindow {
     }
 }
 
-/// Marks that member `member_id` has reached the delay window `window`, and waits for any delay that the simulator adds
-/// there. Returns immediately in a real build.
+/// Tells the simulator that member `member_id` has reached `window`, a point in the code where the simulator can add a
+/// delay. Waits for that delay, if there is one. In a real build, this function returns immediately.
 #[cfg(not(simulated))]
 #[inline(always)]
 pub(crate) async fn pass(_window: DelayWindow, _member_id: u64) {}
@@ -63,16 +64,17 @@ mod simulated {
     use std::cell::RefCell;
     use std::time::Duration;
 
-    /// Callback that chooses how long a member, given by its id, waits at a delay window. It is called on the
-    /// simulation's thread each time a member reaches one.
+    /// Callback that decides how long a member waits at a delay window (a point in the server where a delay can be
+    /// added). Its arguments are the delay window and the member's id. It is called on the simulation's thread each
+    /// time a member reaches a delay window.
     pub type WindowDelayFn = Box<dyn FnMut(DelayWindow, u64) -> Duration>;
 
     thread_local! {
         static WINDOW_DELAY: RefCell<Option<WindowDelayFn>> = const { RefCell::new(None) };
     }
 
-    /// Sets the callback that chooses the delay at each delay window, for the simulation on this thread. `None`
-    /// disables delays.
+    /// Sets the callback that decides how long a member waits at a delay window (a point in the server where a delay
+    /// can be added). The callback applies to the simulation on the current thread. `None` disables all delays.
     pub fn set_delay_fn(decide: Option<WindowDelayFn>) {
         WINDOW_DELAY.set(decide);
     }

@@ -15,7 +15,7 @@ const CLIENTS: [usize; 3] = [1, 16, 128];
 /// Number of measured rounds per server.
 const ROUNDS: usize = 5;
 
-/// Duration of one round.
+/// Duration of one measurement round, during which the clients send calls without pause.
 const ROUND_DURATION: Duration = Duration::from_millis(1500);
 
 /// Number of distinct keys per client.
@@ -122,8 +122,9 @@ impl std::fmt::Display for RoundStats {
     }
 }
 
-/// Transfers leadership to the first member. A benchmark with one client connects to that member. Without the transfer,
-/// chance would decide whether the client's requests must be forwarded to the leader.
+/// Transfers leadership to the first member, which is the member that a benchmark with a single client connects to.
+/// Without the transfer, that member would be a follower in some runs. It would then have to forward requests to the
+/// leader, and the results would vary from run to run.
 async fn make_first_member_leader(addresses: &[String]) {
     let mut ids = Vec::new();
     for address in addresses {
@@ -176,7 +177,8 @@ fn enable_auth(addresses: &[String]) {
     });
 }
 
-/// Measures `calls` on both servers and prints a table of the results. `other` is the name of the second server.
+/// Measures `calls` on both clusters in `servers` and prints a table of the results. `other` is the name that the table
+/// shows for the second cluster.
 pub(crate) fn print_comparison(
     calls: &[MeasuredCall],
     servers: &[MeasuredCluster; 2],

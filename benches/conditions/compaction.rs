@@ -15,8 +15,8 @@ const VALUE_BYTES: usize = 64;
 const PUTS_PER_TXN: usize = 100;
 const WRITERS: usize = 8;
 
-/// Revision of the first, small compaction. It removes about 20,000 obsolete key versions, which is enough to make the
-/// member sync its store to disk.
+/// Revision of a small compaction that runs before the main one. The small compaction removes about 20,000 obsolete key
+/// versions, which is enough to make the member sync its store to disk.
 const EARLY_REVISION: usize = 3 * KEYS / PUTS_PER_TXN + 2 * WRITERS;
 
 pub(crate) async fn measure(program: fn() -> Command) -> Option<String> {
@@ -56,7 +56,8 @@ async fn compact(cluster: &RelayedCluster, revision: i64) -> (Duration, Duration
     (longest, start.elapsed())
 }
 
-/// Sends the puts that are assigned to writer number `writer`. All writers together create `VERSIONS` key versions.
+/// Sends the share of the puts that belongs to writer number `writer`. All writers together create `VERSIONS` key
+/// versions.
 async fn fill(client: &GrpcTestClient, writer: usize) {
     let put = |number: usize| pb::RequestOp {
         request: Some(pb::request_op::Request::RequestPut(pb::PutRequest {

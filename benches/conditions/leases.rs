@@ -26,8 +26,8 @@ pub(crate) async fn measure(program: fn() -> Command) -> Option<String> {
     Some(format!("leader: {at_leader}; follower: {at_follower}"))
 }
 
-/// Renews all leases at `member` in a loop, with one keep-alive request per lease in flight. Returns a line of text
-/// with the renewal rate and the number of expired leases.
+/// Keeps renewing all leases through `member`. Each lease is renewed again as soon as its previous renewal returns.
+/// Returns a line of text that reports the renewal rate and the number of leases that expired.
 async fn renew(cluster: &RelayedCluster, member: usize) -> String {
     let client = cluster.client(member);
     let grant = pb::LeaseGrantRequest { ttl: TTL_S, id: 0 };

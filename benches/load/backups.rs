@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
 
-/// Number of keys. Their values add up to one gigabyte.
+/// Number of keys in the store. The values of all keys add up to one gigabyte.
 const KEYS: u64 = 100_000;
 const VALUE_BYTES: usize = 10_000;
 
@@ -31,7 +31,7 @@ const ROUNDS: usize = 3;
 struct SnapshotCost {
     /// Duration of the snapshot, in seconds.
     seconds: f64,
-    /// The p99 write latency before and during the snapshot, in seconds.
+    /// Two p99 write latencies, in seconds. The first was measured before the snapshot, and the second during it.
     p99_latencies: [f64; 2],
     /// Peak growth of the member's memory, in megabytes.
     memory: f64,
@@ -113,8 +113,9 @@ fn megabytes(bytes: u64) -> f64 {
     bytes as f64 / 1e6
 }
 
-/// Returns the time that Gatehouse and etcdctl each take to restore a data directory from `file`, in seconds. The
-/// programs take turns, each runs twice, and its faster run counts.
+/// Measures how long it takes to restore a data directory from the snapshot `file`. Returns the time of Gatehouse and
+/// then the time of etcdctl, in seconds. The two programs take turns. Each runs twice, and the faster of its two runs
+/// counts.
 fn time_restores(directory: &Path, file: &Path) -> [f64; 2] {
     let mut best = [f64::INFINITY; 2];
     for round in 0..2 {

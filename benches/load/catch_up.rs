@@ -19,7 +19,7 @@ const WRITERS: u64 = 50;
 /// Number of clients whose latency is measured.
 const CLIENTS: usize = 8;
 
-/// Pause between two writes of a measured client, so that the machine is not saturated.
+/// Pause between two writes of a client whose latency is measured. The pause keeps the machine from being saturated.
 const PAUSE: Duration = Duration::from_millis(5);
 
 /// Duration of the baseline latency measurement, which is taken before the lagging member restarts.
@@ -91,7 +91,8 @@ pub(crate) fn run() -> bool {
     ) && memory_ok
 }
 
-/// Borrows two different members, the first one mutably.
+/// Borrows two different elements of `members` at once. The member at index `first` is borrowed mutably, and the member
+/// at index `second` immutably.
 fn two_members(
     members: &mut [GatehouseMember],
     first: usize,

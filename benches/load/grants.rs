@@ -65,7 +65,8 @@ pub(crate) async fn enable_auth(address: &str) -> GrpcTestClient {
     anonymous.logged_in("root", "rootpw").await
 }
 
-/// Grants a permission on every `PARALLEL`-th key range, starting with range number `first`.
+/// Grants permissions for one of the `PARALLEL` concurrent tasks. The task handles the key ranges with the numbers
+/// `first`, `first + PARALLEL`, `first + 2 * PARALLEL` and so on.
 async fn grant(root: GrpcTestClient, first: usize) {
     for at in (first..RANGES).step_by(PARALLEL) {
         let (key, range_end) = range(at);

@@ -12,10 +12,12 @@ const CLIENTS: usize = 16;
 /// The bcrypt cost, equal to etcd's default.
 const BCRYPT_COST: u32 = 10;
 
-/// Duration of each measurement phase. It is long enough to give the p99 put latency more than a few samples.
+/// Duration of each measurement phase. A phase is long enough to collect so many put latencies that the p99 rests on
+/// more than a few samples.
 const PHASE_DURATION: Duration = Duration::from_secs(30);
 
-/// Pause between two puts. Without a pause, the client would occupy a core that logins then cannot use.
+/// Pause between two puts of the client that measures put latency. Without a pause, that client would occupy a CPU core
+/// that the logins need.
 const PAUSE: Duration = Duration::from_millis(10);
 
 /// Minimum login rate, as a fraction of the rate at which all CPU cores together can verify bcrypt passwords.

@@ -34,10 +34,10 @@ mod catch_up;
 /// Benchmark of granting permissions on many key ranges to one user.
 #[cfg(not(simulated))]
 mod grants;
-/// Login throughput, and put latency during the logins.
+/// Benchmark of login throughput, and of put latency while clients log in.
 #[cfg(not(simulated))]
 mod logins;
-/// Memory use and put latency after a million logins.
+/// Benchmark of memory use and put latency after a million logins.
 #[cfg(not(simulated))]
 mod million_logins;
 /// Benchmark of put throughput and of the number of puts per disk sync.

@@ -18,17 +18,19 @@ const WARM_UP: usize = 5_000;
 /// Number of connections. Each sends its next login as soon as the previous one returns.
 const CONNECTIONS: usize = 64;
 
-/// Number of users that log in. Each user reaches the limit on tokens per user, but their tokens together stay below
-/// the limit for all users.
+/// Number of users that log in. The number is chosen with the server's two token limits in mind. Each user reaches the
+/// limit on tokens per user. The tokens of all users together stay below the cluster-wide limit.
 const USERS: usize = 16;
 
 /// Pause between two puts, so that the client that measures put latency adds little load.
 const PAUSE: Duration = Duration::from_millis(10);
 
-/// Maximum growth of the member's memory after the [`WARM_UP`] logins, in MiB.
+/// Maximum growth of the member's memory during the million logins, in MiB. The growth is measured from the end of the
+/// first [`WARM_UP`] logins.
 const GROWTH_MAX: f64 = 256.0;
 
-/// Maximum p99 put latency in the last batch, as a multiple of the p99 in the first batch.
+/// Maximum p99 put latency during the last batch of logins, as a multiple of the p99 put latency during the first
+/// batch.
 const P99_RATIO_MAX: f64 = 2.0;
 
 pub(crate) fn run() -> bool {
@@ -73,7 +75,8 @@ fn mebibytes(member: &GatehouseMember) -> f64 {
     member.memory_bytes("VmRSS") as f64 / f64::from(1 << 20)
 }
 
-/// Creates the users. Returns the connections, each with the name of the user who logs in on it.
+/// Creates the users and opens the connections for the benchmark. Returns each connection together with the name of the
+/// user who will log in over it.
 async fn connections(root: &GrpcTestClient, address: &str) -> Vec<(String, GrpcTestClient)> {
     let name = |number| format!("user{number}");
     for number in 0..USERS {

@@ -8,11 +8,12 @@ use std::time::{Duration, Instant};
 
 const CLIENTS: usize = 64;
 
-/// Number of clients in the measurement with few clients. It equals the number in `grants.rs`, so that comparing the
-/// put rate with the grant rate shows the extra cost of a permission grant.
+/// Number of clients in the measurement with few clients. It equals the number of concurrent calls in the benchmark in
+/// `grants.rs`. The two benchmarks can therefore be compared, which shows how much more a permission grant costs than a
+/// put.
 const FEW_CLIENTS: usize = crate::grants::PARALLEL;
 
-/// Duration of the measurement for each number of clients.
+/// Duration of one throughput measurement. One measurement is taken for each number of clients.
 const DURATION: Duration = Duration::from_secs(5);
 
 /// Delay added to each disk sync to imitate a slow disk.
@@ -21,7 +22,8 @@ const SLOW_SYNC: Duration = Duration::from_millis(5);
 /// Minimum number of puts that must share one disk sync, on average, when [`CLIENTS`] clients write.
 const PUTS_PER_SYNC_MIN: f64 = 16.0;
 
-/// Minimum put rate of `CLIENTS` clients on a slow disk, as a multiple of the rate of one client.
+/// Minimum speed-up from concurrency on a slow disk. The total put rate of `CLIENTS` clients must be at least this many
+/// times the put rate of a single client.
 const SPEEDUP_MIN: f64 = 8.0;
 
 /// Result of one throughput measurement.
@@ -76,7 +78,8 @@ fn measure_puts(member: &SyncCountingMember, clients: usize) -> PutThroughput {
     }
 }
 
-/// Puts repeatedly for `DURATION`. Returns the number of puts.
+/// Sends puts one after another for `DURATION`, and returns how many it sent. `at` is the client's number, which
+/// selects the key.
 async fn put(client: GrpcTestClient, at: usize) -> u64 {
     let (start, key) = (Instant::now(), format!("client/{at}"));
     let mut puts = 0;

@@ -5,12 +5,12 @@ use crate::server::MeasuredServer;
 use gatehouse::pb::etcdserverpb as pb;
 use std::time::Instant;
 
-/// Store sizes to measure, in keys. One store grows through these sizes.
+/// Store sizes to measure, as numbers of keys. The benchmark fills a single store up to each size in turn.
 const SIZES: [usize; 3] = [20_000, 200_000, 1_000_000];
 
 const VALUE_BYTES: usize = 8;
 
-/// Number of keys per page.
+/// Number of keys that one page of a paginated Range request returns.
 const PAGE: i64 = 500;
 
 /// Number of times that each request is sent. The median latency is reported.
@@ -44,8 +44,8 @@ pub(crate) fn measure() {
     }
 }
 
-/// Returns the median latencies, in milliseconds, of reading a page, reading a page at an older revision, and counting
-/// all keys.
+/// Returns the median latencies of three requests, in milliseconds. The first reads one page of keys, the second reads
+/// one page at an older revision, and the third counts all keys.
 async fn read_latencies(server: &MeasuredServer) -> [f64; 3] {
     let client = server.client();
     let all = pb::RangeRequest {

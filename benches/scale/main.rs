@@ -32,19 +32,19 @@ mod etcd;
     reason = "only the integration tests use all of this module"
 )]
 mod harness;
-/// Paged reads, counts and memory use with many keys.
+/// Benchmark of paginated reads, key counts and memory use in a store with many keys.
 #[cfg(not(simulated))]
 mod keys;
-/// A common interface to Gatehouse and etcd.
+/// Helper that gives the benchmarks one interface to both Gatehouse and etcd.
 #[cfg(not(simulated))]
 mod server;
-/// Start-up time on a store written by an earlier build.
+/// Benchmark of the start-up time on a store that an earlier build of Gatehouse wrote.
 #[cfg(not(simulated))]
 mod upgrade;
-/// Write rate, disk use and restart time with large values.
+/// Benchmark of write rate, disk use and restart time with large values.
 #[cfg(not(simulated))]
 mod values;
-/// Cost of a large number of watches.
+/// Benchmark of event throughput and event delay with a large number of watches.
 #[cfg(not(simulated))]
 mod watches;
 

@@ -62,7 +62,7 @@ fn start(server: &mut MeasuredServer, program: &OsStr) -> f64 {
     start.elapsed().as_secs_f64()
 }
 
-/// Returns the number of key-value pairs and a hash over all of them.
+/// Reads the store's contents. Returns the number of key-value pairs, and a hash over all the pairs.
 async fn content(server: &MeasuredServer) -> (usize, u64) {
     let (client, mut count, mut hasher) = (server.client(), 0, DefaultHasher::new());
     // Read one four-digit key prefix at a time, to keep each response small.

@@ -3,7 +3,8 @@
 use crate::server::MeasuredServer;
 use std::time::Duration;
 
-/// Store sizes to measure, in keys. One store grows through these sizes, up to a gigabyte.
+/// Store sizes to measure, as numbers of keys. The benchmark fills a single store up to each size in turn. The largest
+/// size is a gigabyte of data.
 const SIZES: [usize; 2] = [200_000, 500_000];
 
 const VALUE_BYTES: usize = 2 << 10;

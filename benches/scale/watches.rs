@@ -14,7 +14,7 @@ use tonic::Streaming;
 
 const STREAMS_PER_CONNECTION: usize = 50;
 
-/// One workload: the number of watches, their keys, and the number of puts.
+/// One case of the watch benchmark. It sets the number of watches, the keys that they watch, and the number of puts.
 struct WatchWorkload {
     name: &'static str,
     streams: usize,
@@ -66,7 +66,8 @@ pub(crate) fn measure() {
     }
 }
 
-/// Runs one workload. Returns the events per second and the delay of each event.
+/// Runs the watch workload `case` on `server`. Returns the number of watch events delivered per second, and the delay
+/// of each event. A delay runs from the start of a put to the delivery of its event.
 async fn run(case: &'static WatchWorkload, server: &MeasuredServer) -> (f64, Vec<Duration>) {
     let start = Instant::now();
     let mut streams = Vec::new();
@@ -126,7 +127,8 @@ async fn open(
     responses
 }
 
-/// Writes to the watched keys in turn. Each value holds the time at which its put began, in microseconds since `start`.
+/// Sends one writer's share of the puts, going through the watched keys in turn. The value of each put is the time at
+/// which the put began, in microseconds since `start`.
 async fn write(
     client: GrpcTestClient,
     case: &'static WatchWorkload,

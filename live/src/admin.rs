@@ -14,19 +14,20 @@ use pb::watch_request::RequestUnion;
 use std::time::Duration;
 use tokio::time::timeout;
 
-/// Timeout of the watch that finds out which revisions were created by clients outside the test plan.
+/// Timeout of the watch on all keys that runs after a test plan. That watch finds the revisions that were written by
+/// clients outside the plan.
 const WATCH_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Auth state of the cluster before the first test plan runs.
 #[derive(Clone, Debug)]
 pub(crate) struct InitialAuthState {
-    /// Whether authentication was enabled.
+    /// Whether authentication was enabled before the first test plan ran.
     pub(crate) is_auth_enabled: bool,
     /// Names of all users other than root.
     pub(crate) other_users: Vec<String>,
     /// Whether the root user existed.
     pub(crate) has_root: bool,
-    /// Whether the root role existed.
+    /// Whether the role `root` existed before the first test plan ran.
     has_root_role: bool,
 }
 
@@ -82,8 +83,8 @@ impl AdminClient {
         Ok(response.await?.header.map_or(0, |header| header.revision))
     }
 
-    /// Finds the revisions after `base` that were created by clients outside the test plan, that is, those that changed
-    /// keys outside `names`.
+    /// Finds the revisions after `base` that were written by clients outside the test plan. Such a revision is
+    /// recognised by a changed key that lies outside the plan's namespace `names`.
     pub(crate) async fn revisions(
         &self,
         base: i64,
@@ -150,8 +151,8 @@ impl AdminClient {
         }
     }
 
-    /// Disables authentication, because test plans expect it to be off at their start. Does nothing if the cluster has
-    /// users other than root.
+    /// Disables authentication, because a test plan expects authentication to be off when the plan starts. Does nothing
+    /// if the cluster is shared, which means that it has users other than root.
     pub(crate) async fn disable_auth_unless_shared(
         &self,
         initial: &InitialAuthState,
@@ -171,8 +172,8 @@ impl AdminClient {
         self.log_in().await.map(drop)
     }
 
-    /// Removes a test plan's keys, users and roles. Then authentication is enabled or disabled again, as it was in
-    /// `initial`.
+    /// Removes a test plan's keys, users and roles from the cluster. Also restores the authentication setting (enabled
+    /// or disabled) that is recorded in `initial`.
     pub(crate) async fn clean(
         &self,
         initial: &InitialAuthState,
@@ -245,8 +246,8 @@ fn missing_key_request() -> pb::RangeRequest {
     }
 }
 
-/// Treats an error that contains `text` as success. A retried delete fails with "not found" if an earlier attempt
-/// succeeded.
+/// Returns `Ok` if `result` is an error whose message contains `text`, and otherwise returns `result` unchanged. This
+/// is for retried deletes, which fail with "not found" if an earlier attempt succeeded.
 fn ignore_not_found(result: Result<(), LiveError>, text: &str) -> Result<(), LiveError> {
     match result {
         Err(LiveError::Cluster(message)) if message.contains(text) => Ok(()),

@@ -27,8 +27,8 @@ pub(crate) struct Args {
     /// Members of the cluster, comma-separated
     #[arg(long, value_name = "URLS", required = true, value_delimiter = ',')]
     endpoints: Vec<String>,
-    /// Credentials of root. If authentication is off, root is created for the run and removed at the end. Prefer the
-    /// environment variable, because other local users can see the command line
+    /// Name and password of the root user. If authentication is off, the root user is created for the run and removed
+    /// at the end. Prefer the environment variable to this flag, because other local users can see the command line
     #[arg(
         long,
         env = "GATEHOUSE_USER",
@@ -61,8 +61,8 @@ pub(crate) struct Args {
     /// Run even if the cluster has users other than root. Those users are not changed, and authentication stays enabled
     #[arg(long)]
     pub(crate) beside_others: bool,
-    /// Run no plans, and only remove the keys, users and roles that killed runs of this program left behind. The root
-    /// user and the authentication setting are not changed
+    /// Only clean up, without running a test. Removes the keys, users and roles that were left behind when earlier runs
+    /// of this program were killed. The root user and the authentication setting are not changed
     #[arg(long, conflicts_with_all = ["scenarios", "minutes", "beside_others"])]
     pub(crate) clean: bool,
     /// Directory in which to save the history of the first plan and of every failed plan

@@ -16,7 +16,8 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::sleep;
 
-/// Names of the supported faults, each paired with the name of its recovery action.
+/// The faults that `--on` supports. Each entry holds the name of the fault and the name of the action that ends it,
+/// such as `kill` and `restart`.
 pub(crate) const FAULT_KINDS: [(&str, &str); 3] = [
     ("kill", "restart"),
     ("pause", "resume"),
@@ -42,7 +43,8 @@ const FAULT_PROBABILITY: f64 = 0.5;
 pub(crate) struct FaultCommands(pub(crate) BTreeMap<String, String>);
 
 impl FaultCommands {
-    /// Generates random faults for the plan with this seed. Only kinds of faults that have an `--on` command are used.
+    /// Generates random faults for the plan with this seed. A kind of fault is used only if the user has given a shell
+    /// command for it with `--on`.
     pub(crate) fn generate_faults(&self, seed: u64) -> Vec<Fault> {
         let mut rng = Rng::new(seed, RngPurpose::Faults);
         let mut faults = Vec::new();
@@ -100,8 +102,9 @@ impl FaultCommands {
     }
 }
 
-/// Returns the name of the action that injects the fault, the name of the action that ends it, and the members that it
-/// targets. Returns `None` if `--on` does not support this kind of fault.
+/// Returns how to inject a fault of this kind with the `--on` commands. The result holds the name of the action that
+/// injects the fault, the name of the action that ends the fault (if any), and the targeted members. Returns `None` if
+/// `--on` does not support this kind of fault.
 fn fault_actions(kind: &FaultKind) -> Option<(&'static str, Option<&'static str>, Chosen)> {
     let one_of = |list: &Vec<u64>| Chosen::Rotate(list.clone());
     Some(match kind {
@@ -123,7 +126,8 @@ fn fault_actions(kind: &FaultKind) -> Option<(&'static str, Option<&'static str>
     })
 }
 
-/// Returns the names of the kinds in `faults` that cannot be injected because they have no `--on` command.
+/// Returns the names of the kinds of faults in `faults` that cannot be injected, because the user has given no shell
+/// command for them with `--on`.
 pub(crate) fn unsupported_faults(faults: &[Fault], commands: &FaultCommands) -> Vec<String> {
     let name = |fault: &Fault| {
         let json = serde_json::to_value(&fault.kind).ok()?;
@@ -142,8 +146,8 @@ pub(crate) fn unsupported_faults(faults: &[Fault], commands: &FaultCommands) -> 
     names
 }
 
-/// Injects a fault at its scheduled time. An injected fault is always ended by its recovery command, even if the plan
-/// has finished in the meantime.
+/// Injects a fault at its scheduled time, and later runs the shell command that ends the fault. Once the fault has been
+/// injected, that command always runs, even if the plan has finished in the meantime.
 pub(crate) async fn inject(
     site: Arc<dyn ClientEnvironment>,
     members: Arc<AdminClient>,

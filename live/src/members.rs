@@ -18,7 +18,8 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// Timeout of a single admin request.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Total time for which an admin request is retried. It allows for an election or a member's restart.
+/// Total time for which an admin request is retried. The time is long enough for a leader election or for a member's
+/// restart.
 pub(crate) const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Interval at which members are polled for the current leader.
@@ -34,7 +35,7 @@ pub(crate) struct MemberEndpoint {
     pub(crate) address: String,
 }
 
-/// Member ids and the leader, from the latest status responses.
+/// The raft IDs of the members and the current leader, as reported in the latest Status responses.
 #[derive(Default)]
 struct LeaderInfo {
     ids: Vec<Option<u64>>,
@@ -100,7 +101,7 @@ impl AdminClient {
         usize::try_from(self.wrap_member(member) - 1).unwrap_or_default()
     }
 
-    /// Opens a new gRPC channel to a member. The channel is not shared with admin requests.
+    /// Opens a new gRPC channel to a member. The admin client does not send its own requests over this channel.
     pub(crate) fn connect(&self, member: u64) -> Channel {
         open_channel(&self.endpoints[self.index_of(member)], self.tls.clone())
     }
@@ -158,7 +159,8 @@ impl AdminClient {
         Ok(())
     }
 
-    /// Waits until every member responds. If `timeout` elapses first, returns the number of an unresponsive member.
+    /// Waits until every member responds. If `timeout` elapses first, returns an error that holds the member number of
+    /// one unresponsive member.
     pub(crate) async fn wait_until_all_serve(&self, timeout: Duration) -> Result<(), u64> {
         let start = Instant::now();
         for member in 1..=self.count() {

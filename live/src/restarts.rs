@@ -6,11 +6,13 @@
 use gatehouse_judge::record::{Event, Outcome, What};
 use std::collections::BTreeMap;
 
-/// Start of the description of a kill fault in a history, as in `kill n2`. The member's number follows the prefix.
+/// Prefix of the description of a history event that reports a killed member. The member's number follows the prefix,
+/// as in `kill n2`.
 const KILL_PREFIX: &str = "kill n";
 
-/// Counts how often a member has been killed: in total, and up to its last successful linearizable call. If the counts
-/// differ, the member may still be catching up.
+/// Two counts that show whether a member may still be catching up after a restart. The first is the number of times
+/// that the member has been killed. The second is the value that the first count had when the member last served a
+/// linearizable call. If the counts differ, the member may still be catching up.
 #[derive(Clone, Copy, Default)]
 struct KillCounts {
     killed: u32,
@@ -25,8 +27,9 @@ struct PendingCall {
     kills: KillCounts,
 }
 
-/// Sets the outcome of a local read, such as a serializable get, to unknown if the member that served it had been
-/// killed and had not caught up yet.
+/// Finds the reads that a member served from its local state, such as serializable gets, while it was still catching up
+/// after being killed. Sets the outcome of each such read to unknown, so that the checker ignores the possibly stale
+/// result.
 pub(crate) fn discard_stale_local_reads(events: &mut [Event]) {
     let mut members: BTreeMap<u64, KillCounts> = BTreeMap::new();
     let mut calls = BTreeMap::new();

@@ -40,7 +40,8 @@ pub(crate) struct SessionResults {
     start: Instant,
     plans: u64,
     calls: u64,
-    /// Number of failed plans for each verdict, in the order `violation`, `stuck`, `undecided`.
+    /// Numbers of plans that have failed so far. The three elements count the verdicts `violation`, `stuck` and
+    /// `undecided`, in that order.
     failed: [u64; 3],
 }
 

@@ -9,8 +9,8 @@ const INITIAL_REVISION: i64 = 1;
 /// A revision that no key ever has.
 const IMPOSSIBLE_REVISION: i64 = -1;
 
-/// Mapping from the cluster's revisions to a test plan's revisions, which are numbered as if the store had started
-/// empty and had no other writers.
+/// Mapping from a real cluster's revisions to a test plan's revisions. A plan numbers its revisions as if the store had
+/// started empty and only the plan's own clients had written to it.
 #[derive(Clone, Debug)]
 pub(crate) struct RevisionMap {
     /// The cluster's revision when the plan began.
@@ -19,12 +19,12 @@ pub(crate) struct RevisionMap {
     pub(crate) foreign: Vec<i64>,
 }
 
-/// Purpose of a revision in an operation.
+/// The purpose for which a request contains a revision: to read at that revision, or to compare with it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum RevisionUse {
     /// The operation reads at the revision.
     Read,
-    /// The operation compares a key's create or mod revision with the revision.
+    /// The revision is the operand of a transaction's comparison with a key's create revision or mod revision.
     Compare,
 }
 
@@ -52,8 +52,9 @@ fn for_each_revision(op: &mut Op, change: &mut impl FnMut(RevisionUse, &mut i64)
     }
 }
 
-/// Converts the revisions in `op` from plan revisions to cluster revisions. `base` is the cluster's revision when the
-/// plan began. Assumes that no client outside the plan writes.
+/// Converts the revisions in `op` from the test plan's numbering to the real cluster's numbering. A plan counts
+/// revisions as if the store had started empty. `base` is the cluster's revision when the plan began. The conversion
+/// assumes that only the plan's own clients write to the cluster.
 pub(crate) fn convert_op_to_cluster(base: i64, op: &mut Op) {
     for_each_revision(op, &mut |_, revision| {
         *revision = RevisionMap::to_cluster(base, *revision);
@@ -61,8 +62,9 @@ pub(crate) fn convert_op_to_cluster(base: i64, op: &mut Op) {
 }
 
 impl RevisionMap {
-    /// Converts a plan revision to a cluster revision. `base` is the cluster's revision when the plan began. Assumes
-    /// that no client outside the plan writes.
+    /// Converts a revision from the test plan's numbering to the real cluster's numbering. A plan counts revisions as
+    /// if the store had started empty. `base` is the cluster's revision when the plan began. The conversion assumes
+    /// that only the plan's own clients write to the cluster.
     fn to_cluster(base: i64, revision: i64) -> i64 {
         match revision {
             0 => 0,
@@ -85,8 +87,8 @@ impl RevisionMap {
             .saturating_sub(foreign)
     }
 
-    /// Converts the revisions in all recorded requests and responses to plan revisions, which count only the writes of
-    /// the plan's own clients.
+    /// Converts the revisions in all recorded requests and responses from the cluster's numbering to the test plan's
+    /// numbering. The plan's numbering counts only the writes of the plan's own clients.
     pub(crate) fn convert_events(&self, events: &mut [Event]) {
         let mut ambiguous = Vec::new();
         for event in events {
@@ -115,8 +117,8 @@ impl RevisionMap {
         }
     }
 
-    /// Corrects the revisions in a recorded request for writes by clients outside the plan. Returns whether the request
-    /// reads at a specific revision.
+    /// Adjusts the revisions in the recorded request `op`, so that they do not count writes by clients outside the test
+    /// plan. Returns whether the request reads at a specific revision.
     fn convert_request(&self, op: &mut Op) -> bool {
         let mut reads = false;
         for_each_revision(op, &mut |usage, revision| {

@@ -37,7 +37,8 @@ pub(crate) struct PlanResult {
     pub(crate) is_cluster_down: bool,
 }
 
-/// A failure detected while running a plan, as opposed to one that the checker finds in the history.
+/// A failure that is detected while a plan runs, such as a timeout. Other failures are found later, when the checker
+/// examines the history.
 struct RunFailure {
     verdict: Verdict,
     /// Whether a member has stopped serving requests.
@@ -105,8 +106,8 @@ impl PlanRunner {
         })
     }
 
-    /// Checks whether a plan failed to run because a member has stopped serving requests. If so, returns a result with
-    /// the verdict `Stuck`.
+    /// Checks whether a member has stopped serving requests, which would explain why `plan` could not run. If so,
+    /// returns a result for the plan with the verdict `Stuck`. Returns `None` if every member responds.
     pub(crate) async fn check_outage(&self, plan: &Plan, seed: u64) -> Option<PlanResult> {
         let member = self
             .members
@@ -123,8 +124,9 @@ impl PlanRunner {
         })
     }
 
-    /// Brings the cluster into the state that plans expect at their start, and returns the cluster's revision. On
-    /// failure, restores the original authentication setting.
+    /// Prepares the cluster for a test plan, and returns the cluster's current revision. Disables authentication,
+    /// unless the cluster has users other than root, and waits until every member is up to date. If that fails,
+    /// restores the original authentication setting.
     async fn prepare(&self, names: &PlanNamespace) -> Result<i64, LiveError> {
         let prepared = async {
             self.members
@@ -182,8 +184,8 @@ impl PlanRunner {
         }
     }
 
-    /// Runs the plan's set-up, clients and faults. Returns a failure that is evident without the checker, such as a
-    /// timeout or a member that is down.
+    /// Runs the plan's set-up, clients and faults. Returns `Some` if the run failed in a way that is evident without
+    /// the checker, for example because it timed out or a member is down.
     async fn execute(&self, live: &Arc<LiveEnvironment>) -> Result<Option<RunFailure>, LiveError> {
         let site = || Arc::clone(live) as Arc<dyn ClientEnvironment>;
         let plan = live.plan();

@@ -100,7 +100,8 @@ pub(crate) async fn run(args: &Args) -> Result<SessionResults, LiveError> {
     Ok(results)
 }
 
-/// Loads the scenarios in `files` and adapts them to a real cluster. Without files, plans are generated.
+/// Loads the scenarios in `files` and adapts them to a real cluster. If `files` is empty, the result tells the caller
+/// to generate random plans instead.
 fn load_plans(files: &[PathBuf], commands: &FaultCommands) -> Result<PlanSource, LiveError> {
     if files.is_empty() {
         return Ok(PlanSource::Generated);
@@ -159,7 +160,8 @@ fn ensure_cluster_is_usable(
     }
 }
 
-/// Generates the plan for a seed, using only kinds of faults that have an `--on` command.
+/// Generates the test plan for `seed`. The plan contains only the kinds of faults for which the user has given a shell
+/// command with `--on`.
 fn generate_plan(seed: u64, runner: &PlanRunner) -> Plan {
     let mut plan = live_plan(seed);
     plan.faults = runner.commands.generate_faults(seed);
@@ -172,8 +174,9 @@ fn generate_plan(seed: u64, runner: &PlanRunner) -> Plan {
     plan
 }
 
-/// Adds set-up steps that create root and enable authentication, unless the plan already has them. The recorded history
-/// then accounts for a cluster in which auth was enabled from the start.
+/// Adds set-up steps that create the root user and enable authentication, unless the plan already has such steps. This
+/// is for a cluster in which authentication was enabled before the plan started. The added steps appear in the recorded
+/// history, so the checker learns that authentication is enabled.
 fn add_auth_setup(plan: &mut Plan) {
     let has = |wanted: fn(&Op) -> bool| plan.setup.iter().any(|step| wanted(&step.op));
     let (user, role) = (|| ROOT.into(), || ROOT.into());

@@ -17,14 +17,15 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 use tonic::metadata::AsciiMetadataValue;
 
-/// Events and number of calls recorded during a plan.
+/// The history events that were recorded during a test plan, and the number of calls among them.
 #[derive(Default)]
 pub(crate) struct RecordedEvents {
     pub(crate) events: Vec<Event>,
     pub(crate) calls: u64,
 }
 
-/// The [`ClientEnvironment`] through which one plan's clients use a real cluster.
+/// The [`ClientEnvironment`] for a real cluster, as opposed to a simulated one. The clients of one test plan reach the
+/// cluster through it.
 pub(crate) struct LiveEnvironment {
     plan: Arc<Plan>,
     seed: u64,
@@ -75,7 +76,8 @@ impl LiveEnvironment {
         self.is_setup_done.store(true, Ordering::Relaxed);
     }
 
-    /// Takes the events recorded so far. Later events are not part of the history.
+    /// Removes and returns the events recorded so far, which form the plan's history. An event that is recorded after
+    /// this call is not part of the history.
     pub(crate) fn take_recorded(&self) -> RecordedEvents {
         std::mem::take(&mut self.lock_recorded())
     }
@@ -90,7 +92,8 @@ impl LiveEnvironment {
         recorded.events.push(Event { at_us, what });
     }
 
-    /// Returns whether `op` is a setup step that creates root or grants its role, in a cluster that already has root.
+    /// Returns whether `op` is a set-up step that is unnecessary because the cluster already has a `root` user. Such a
+    /// step either creates the user `root` or grants it the role `root`.
     fn is_redundant_root_setup(&self, op: &Op) -> bool {
         let is_about_root = match op {
             Op::UserAdd { user, .. } => user == ROOT,
@@ -144,8 +147,8 @@ impl ClientEnvironment for LiveEnvironment {
         self.push(&mut self.lock_recorded(), what);
     }
 
-    /// Ignores a step whose outcome differs from its `expect`. Such expectations describe the simulated cluster and
-    /// need not hold for a real one.
+    /// Does nothing. This method is called when a step's outcome differs from the step's `expect` field. Those
+    /// expectations are written for the simulated cluster and need not hold for a real one.
     fn unmet(&self, _call: u64, _sentence: String) {}
 
     fn connect(&self, member: u64, _certificate: Option<&str>) -> Channel {
@@ -203,8 +206,8 @@ impl ClientEnvironment for LiveEnvironment {
             .clone()
     }
 
-    /// Returns placeholder claims if `token` has the three parts of a JWT, and `None` otherwise. Only the cluster can
-    /// verify the real claims.
+    /// Returns placeholder claims if `token` looks like a JWT, that is, if it has three parts separated by dots.
+    /// Returns `None` otherwise. The claims are placeholders because only the cluster can verify the real ones.
     fn signed(&self, call: u64, token: &str, is_forged: bool) -> Option<Signed> {
         (token.split('.').count() == 3).then(|| Signed {
             call,

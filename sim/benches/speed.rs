@@ -13,7 +13,7 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Instant;
 
-/// Number of seeds to run per measurement. They take about ten seconds in total.
+/// Number of simulator runs per measurement, each with its own seed. The runs take about ten seconds in total.
 const SEEDS: u64 = 200;
 
 /// Duration of the idle run in virtual seconds.

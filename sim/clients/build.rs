@@ -4,8 +4,9 @@ use std::fmt::Write as _;
 use std::path::Path;
 use std::{env, fs, io};
 
-/// Generates the lists of scenarios that `src/plan/scenarios.rs` includes. The lists are empty in development builds of
-/// a checkout, so that a new or edited scenario runs without a rebuild.
+/// Generates the lists of scenario files that `src/plan/scenarios.rs` embeds in the program. In a development build
+/// from a source checkout, the lists are empty. The program then reads the files at run time, so a new or edited
+/// scenario runs without a rebuild.
 fn main() -> io::Result<()> {
     println!("cargo::rerun-if-changed=build.rs");
     println!("cargo::rerun-if-env-changed=GATEHOUSE_CHECKOUT");

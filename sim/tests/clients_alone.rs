@@ -13,8 +13,8 @@ use std::sync::Arc;
 
 const LIVE_PLANS: u64 = 40;
 
-/// Maximum number of lines that the checker's explanation of a violation may have and still count as readable. This
-/// includes its description of the state before the violation.
+/// Maximum length, in lines, of the checker's explanation of a violation. The tests treat a longer explanation as
+/// unreadable. The lines that describe the state before the violation count too.
 const EXPLANATION_LINES_MAX: usize = 32;
 
 fn run_scenario(name: &str, seed: u64, bug: Option<&str>, brief: bool) -> FinishedRun {
@@ -28,7 +28,8 @@ fn run_scenario(name: &str, seed: u64, bug: Option<&str>, brief: bool) -> Finish
     run(&scenario.plan, seed, &options)
 }
 
-/// Runs a scenario and returns its history without the events reported by members.
+/// Runs a scenario and returns a history like that of a real cluster: the internal events that the simulated members
+/// reported are removed.
 fn client_only_history(name: &str, seed: u64, bug: Option<&str>) -> History {
     without_member_events(run_scenario(name, seed, bug, true).history)
 }
@@ -53,9 +54,10 @@ fn correct_runs_pass_when_checked_from_client_calls_alone() {
     }
 }
 
-/// Histories from real clusters contain only client calls, without events reported by members. This test simulates the
-/// plans generated for real clusters and checks them in the same way. No verdict may be a violation, and at least 90 %
-/// must be "ok".
+/// A history from a real cluster contains only client calls, because real members report no internal events. This test
+/// shows that the checker can work with so little. It simulates the plans that are generated for real clusters, removes
+/// the members' events from each history, and checks the rest. No verdict may be a violation, and at least 90 % of the
+/// verdicts must be "ok".
 #[test]
 fn plans_for_real_clusters_mostly_pass_when_checked_from_client_calls_alone() {
     let options = RunOptions {
@@ -107,7 +109,8 @@ fn planted_bugs_are_detected_from_client_calls_alone() {
     }
 }
 
-/// The responses of the calls in a counterexample are enough to show the violation, and each of them is needed.
+/// The checker's counterexample for a violation names a set of calls. The responses to these calls must be enough to
+/// show the violation, and none of them may be superfluous.
 #[test]
 fn counterexample_keeps_only_the_responses_needed_to_show_the_violation() {
     let minimal = std::thread::scope(|scope| {
@@ -162,7 +165,8 @@ fn count_minimal_counterexamples(seed: u64) -> u32 {
     minimal
 }
 
-/// Replacing responses in a correct history with unknown outcomes must never produce a violation.
+/// Takes the history of a correct run and changes the outcome of some calls to "unknown", as if their responses were
+/// lost. The checker must never report a violation for the result.
 #[test]
 fn correct_history_with_lost_responses_is_not_a_violation() {
     let history = client_only_history("role-deleted", 1, None);

@@ -234,8 +234,9 @@ at_ms = 0
     assert_eq!(verdict(&run), (VerdictKind::Ok, None), "{}", run.verdict);
 }
 
-/// Returns every raft message of a run as its send time, its delivery outcome, and the group of identical messages in
-/// which the history stores it.
+/// Returns one tuple for each raft message of a run. The tuple holds the time at which the message was sent, whether it
+/// arrived, and its contents. The history stores the contents only once for all identical messages, in a `Messages`
+/// value.
 fn messages(run: &FinishedRun) -> Vec<(u64, &MessageEnd, &Messages)> {
     let events = run.history.events.iter();
     let groups = events.flat_map(|event| match &event.what {

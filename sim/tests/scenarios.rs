@@ -81,8 +81,9 @@ fn pinned_seed_tests(scenario: &Scenario) -> impl Iterator<Item = Trial> {
     })
 }
 
-/// Returns the tests for the planted bugs that the scenario lists. Each bug must be detected on the scenario's first
-/// seed, both with and without the scenario's own expectations.
+/// Builds two tests for each planted bug that the scenario file lists. Both tests run the scenario's first seed with
+/// the bug enabled, and require that the bug is detected. One test also checks the expectations written in the scenario
+/// file, and the other ignores them.
 fn bug_detection_tests(scenario: &Scenario) -> impl Iterator<Item = Trial> {
     let bugs_of = |shown: &ExpectedBug| {
         let by = shown.by.clone();
@@ -172,7 +173,8 @@ fn determinism_test(scenario: &Scenario) -> Trial {
     })
 }
 
-/// Returns a test that no password appears in the history or in Gatehouse's log at trace level.
+/// Builds a test which checks that no password appears in the scenario's history or in Gatehouse's log. The test
+/// enables logging at trace level.
 fn password_leak_test(scenario: &Scenario) -> Trial {
     let scenario = scenario.clone();
     Trial::test(
@@ -207,8 +209,8 @@ fn password_leak_test(scenario: &Scenario) -> Trial {
     )
 }
 
-/// Returns a test that every planted bug has a scenario written to detect it, that is, one that lists the bug in its
-/// `shows` field.
+/// Builds a test which checks that every planted bug is covered by a scenario. A scenario covers a bug if it lists the
+/// bug in its `shows` field.
 fn bug_coverage_test(scenarios: &[Scenario]) -> Trial {
     let shown: Vec<Bug> = scenarios
         .iter()

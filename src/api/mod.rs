@@ -17,7 +17,8 @@ pub(crate) use http::waiting::waiting_router;
 pub(crate) use service::CredentialVerifiers;
 use std::sync::Arc;
 
-/// Options for the client-facing API: optional endpoints, CORS and host name restrictions, and monitoring.
+/// Options for the client-facing API. They select the optional endpoints, restrict the allowed CORS origins and host
+/// names, and configure monitoring.
 pub(crate) struct ApiOptions {
     /// Whether the JSON gateway (`/v3/`) is enabled.
     pub(crate) gateway: bool,
@@ -26,7 +27,8 @@ pub(crate) struct ApiOptions {
     pub(crate) record_call_durations: bool,
     /// Whether the gRPC health service reports `NOT_SERVING` during defragmentation.
     pub(crate) not_serving_during_defrag: bool,
-    /// Authorisation mode of etcd's v2 API, or `None` if that API is disabled.
+    /// Whether etcd's v2 API is served, and where the permissions of its requests are checked. `None` disables the v2
+    /// API.
     pub(crate) v2: Option<V2Auth>,
     /// Becomes true when the member begins to shut down. Long-lived calls, such as watches, then end.
     pub(crate) closing: WatchedValue<bool>,
@@ -34,7 +36,8 @@ pub(crate) struct ApiOptions {
 
 /// HTTP and gRPC routers of one member, one for each kind of listener.
 pub(crate) struct ApiRouters {
-    /// Router for the gRPC services. Any other HTTP/2 request is treated as a call to an unknown method.
+    /// Router for the gRPC services. It answers an HTTP/2 request that matches no service with gRPC's error for an
+    /// unknown method.
     pub(crate) grpc: Router,
     /// Router for the monitoring endpoints: metrics and health checks.
     pub(crate) monitoring: Router,

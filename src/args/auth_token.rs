@@ -9,7 +9,7 @@ use std::time::Duration;
 /// Default lifetime of a JWT.
 const DEFAULT_JWT_TTL: Duration = Duration::from_secs(300);
 
-/// Value of `--auth-token`: the kind of token that logins return.
+/// Value of the `--auth-token` flag. It selects the kind of token that a login returns.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum AuthTokenSetting {
     /// Simple tokens, as in etcd: random strings that every member can look up in the replicated state.
@@ -73,10 +73,10 @@ fn options<'t>(parts: impl Iterator<Item = &'t str>) -> Result<JwtOptions, Strin
 }
 
 impl JwtOptions {
-    /// Reads the key files and builds the JWT signer and verifier.
+    /// Reads the key files that the options name, and returns a `Jwt` that signs and verifies tokens with those keys.
     ///
     /// # Errors
-    /// Returns a message that names the invalid file or option. It never includes key material.
+    /// Returns a message that names the invalid file or option. The message never includes key material.
     pub(crate) fn load(&self) -> Result<Jwt, String> {
         let read = |path: &Path| {
             std::fs::read(path).map_err(|error| format!("cannot read {}: {error}", path.display()))

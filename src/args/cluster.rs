@@ -10,7 +10,7 @@ use std::path::PathBuf;
 /// member.
 const MEMBERS_MAX: usize = 9;
 
-/// Flags for the member's name, its data directory and the initial cluster.
+/// Flags that set the member's name, its data directory and the members of the initial cluster.
 #[derive(clap::Args, Clone, Debug)]
 pub(super) struct ClusterArgs {
     /// Name of this member.
@@ -73,7 +73,8 @@ impl ClusterArgs {
         self.data_dir.clone().unwrap_or_else(default)
     }
 
-    /// Returns this member's advertised peer URLs and all URLs in `--initial-cluster`.
+    /// Returns all peer URLs that the flags mention: the URLs that this member advertises, followed by the URLs in
+    /// `--initial-cluster`.
     pub(super) fn peer_urls(&self) -> impl Iterator<Item = &HttpUrl> {
         let listed = self.initial_cluster.iter().flatten();
         let own = self.initial_advertise_peer_urls.iter();
@@ -139,8 +140,8 @@ impl ClusterArgs {
     }
 }
 
-/// Builds a member from its name and peer URLs. The member id is derived from the first URL, so the URLs are sorted to
-/// make all members compute the same id.
+/// Builds a `Member` from its name and its peer URLs. The member id is derived from the first URL. The URLs are
+/// therefore sorted first, so that all members compute the same id regardless of the order in their flags.
 fn member(name: &str, urls: &[HttpUrl], cluster_token: &str) -> Member {
     let mut urls: Vec<&HttpUrl> = urls.iter().collect();
     urls.sort_unstable();

@@ -6,8 +6,8 @@ use clap::ValueEnum;
 use gatehouse::config::Retention;
 use std::time::Duration;
 
-/// Minimum period for `--auto-compaction-retention`. The limit exists because the current revision is sampled ten times
-/// per period.
+/// Shortest period of time that `--auto-compaction-retention` accepts. The limit exists because the member samples the
+/// current revision ten times in each period.
 const RETENTION_MIN: Duration = Duration::from_millis(1);
 
 /// Flags that set how much key history automatic compaction retains.
@@ -39,7 +39,7 @@ enum CompactionMode {
 }
 
 impl CompactionArgs {
-    /// Returns the retention policy that the flags select.
+    /// Builds the retention policy for automatic compaction from the flags.
     ///
     /// # Errors
     /// Returns an [`ArgsError`] if the retention value is invalid for the mode.

@@ -20,7 +20,7 @@ pub(super) struct CorruptionCheckArgs {
 }
 
 impl CorruptionCheckArgs {
-    /// Returns the schedule of corruption checks that the flags select.
+    /// Builds the configuration of the corruption checks from the flags. The configuration says when the checks run.
     pub(super) fn check_config(&self) -> CorruptionCheckConfig {
         CorruptionCheckConfig {
             at_start: self.initial_corrupt_check,

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-/// Duration units and their length in nanoseconds. `ms` is listed before `m`, because the first unit that is a prefix
-/// of the input is used.
+/// The units that a duration may use, each with its length in nanoseconds. The parser picks the first unit that matches
+/// the start of the text. `ms` must therefore be listed before `m`.
 const UNITS: [(&str, u128); 8] = [
     ("ns", 1),
     ("us", 1_000),
@@ -15,14 +15,14 @@ const UNITS: [(&str, u128); 8] = [
     ("h", 3_600_000_000_000),
 ];
 
-/// Maximum number of decimal places that are read from a duration such as `1.5h`. Further digits are worth less than
-/// one nanosecond, even if the unit is hours.
+/// Maximum number of digits after the decimal point that are read from a duration such as `1.5h`. Further digits are
+/// ignored. They amount to less than one nanosecond even for the largest unit, hours.
 const DECIMALS_MAX: usize = 13;
 
 /// Parses a duration in Go's syntax, or in a longer form such as `2days` or `1h 30min`.
 ///
 /// # Errors
-/// Returns the reason if the text is not a duration or the duration is too long.
+/// Returns a message that explains the problem if `text` is not a duration, or if the duration is too long.
 pub(crate) fn duration(text: &str) -> Result<Duration, String> {
     let parse_long_form = || {
         humantime::parse_duration(text)
@@ -53,7 +53,8 @@ fn parse_go_duration(text: &str) -> Option<u128> {
     nanos
 }
 
-/// Parses the leading number and unit of a duration. Returns their value in nanoseconds and the remaining text.
+/// Parses the first number and unit of a duration, such as `1h` in `1h30m`. Returns that part in nanoseconds, and the
+/// rest of the text.
 fn parse_component(text: &str) -> Option<(u128, &str)> {
     let end = text.find(|c: char| !c.is_ascii_digit() && c != '.')?;
     let (number, rest) = text.split_at(end);

@@ -37,11 +37,12 @@ pub(super) struct ListenArgs {
     listen_peer_urls: Vec<HttpUrl>,
 }
 
-/// Validated network endpoints of a member: listen addresses, advertised URLs and certificates.
+/// The validated network settings of a member: its listen addresses, its advertised URLs and its TLS certificates.
 pub(super) struct MemberEndpoints {
     pub(super) clients: ListenAddresses,
     pub(super) peers: ListenAddresses,
-    /// Certificates for client and for peer connections, in that order. Each is `None` unless a URL uses `https://`.
+    /// Sources of the TLS certificates. The first item is for client connections, and the second is for peer
+    /// connections. An item is `None` if no URL for that kind of connection uses `https://`.
     pub(super) tls: [Option<CertificateSource>; 2],
     /// Whether this member connects to its peers over TLS.
     pub(super) peers_use_tls: bool,

@@ -89,10 +89,12 @@ pub(crate) enum LogOutput {
     File(PathBuf),
 }
 
-/// One item of `--log-package-levels`: the log level for one of etcd's package names.
+/// One item of `--log-package-levels`, such as `auth=DEBUG`. It sets the log level for the code that corresponds to one
+/// etcd package.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct PackageLogLevel {
-    /// The module path that corresponds to etcd's package, or `None` if there is no counterpart.
+    /// Path of the Gatehouse module that corresponds to the named etcd package. It is `None` if no module corresponds
+    /// to that package.
     target: Option<&'static str>,
     level: LogLevel,
 }
@@ -102,17 +104,18 @@ struct PackageLogLevel {
 pub(crate) struct LogSettings {
     /// Minimum severity of the messages that are logged.
     pub(crate) level: LogLevel,
-    /// Log levels for individual modules, by module path prefix. The longest matching prefix applies.
+    /// Log levels that apply to individual modules. Each item pairs a prefix of a module path with a level. If several
+    /// prefixes match a module, the longest one applies.
     pub(crate) targets: Vec<(&'static str, LogLevel)>,
     /// Destinations of the log, without duplicates.
     pub(crate) outputs: Vec<LogOutput>,
     pub(crate) format: LogFormat,
 }
 
-/// Log target prefix that matches all of this server's own messages.
+/// Prefix of the `tracing` target of every message that Gatehouse's own code logs.
 pub(crate) const SERVER_TARGET: &str = "gatehouse";
 
-/// Maps the package names in etcd's `--log-package-levels` to the Rust modules that do the same job here.
+/// Maps each etcd package name that `--log-package-levels` accepts to the Gatehouse module that does the same job.
 const PACKAGES: [(&str, &str); 11] = [
     ("*", SERVER_TARGET),
     ("etcdmain", "gatehouse::program"),
@@ -128,7 +131,7 @@ const PACKAGES: [(&str, &str); 11] = [
 ];
 
 impl LogArgs {
-    /// Returns the logging settings that the flags select.
+    /// Builds the logging settings from the flags.
     pub(super) fn log(&self) -> LogSettings {
         let mut outputs = self.log_outputs.clone();
         outputs.sort_unstable();

@@ -50,14 +50,15 @@ const ELECTION_TIMEOUT_MS_MAX: u64 = 50_000;
 /// Maximum value of `--auth-token-ttl`, in seconds. etcd accepts any 32-bit number.
 const TOKEN_TTL_SECS_MAX: u64 = u32::MAX as u64;
 
-/// Maximum value of `--max-txn-ops`. The limit exists because every member is blocked while it applies a transaction.
+/// Maximum value of `--max-txn-ops`. The limit exists because a member can do no other work while it applies a
+/// transaction, and every member applies each transaction.
 const TXN_OPS_MAX: u64 = 65_536;
 
 /// Maximum value of `--snapshot-count`. The limit exists because a member reads the whole raft log when it starts.
 const SNAPSHOT_COUNT_MAX: u64 = 100_000_000;
 
-/// Minimum value of `--watch-progress-notify-interval`. The limit exists because every watch that requests progress
-/// notifications can get one message per interval.
+/// Minimum value of `--watch-progress-notify-interval`. The limit bounds the load on the server, which may have to send
+/// one message per interval to every watch that has requested progress notifications.
 const PROGRESS_MIN: Duration = Duration::from_millis(100);
 
 /// Maximum `--watch-progress-notify-interval`.
@@ -189,8 +190,8 @@ pub(crate) struct Args {
     log: LogArgs,
 }
 
-/// Flags that are handled before the other flags are parsed. They are declared here so that clap accepts and documents
-/// them.
+/// The `--config-file` and `--feature-gates` flags. Gatehouse processes both itself before clap parses the other flags.
+/// They are declared here only so that clap accepts them and lists them in `--help`.
 #[derive(clap::Args, Debug)]
 struct PreprocessedArgs {
     /// Configuration file in etcd's format (YAML); replaces all flags and variables.
@@ -211,7 +212,7 @@ enum InitialClusterState {
     Existing,
 }
 
-/// Value of `--watch-auth`: the points at which the permission for a watch is checked.
+/// Value of the `--watch-auth` flag. It selects when the server checks that a client has permission for its watch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum WatchAuthMode {
     /// Check the permission at every auth change.
@@ -226,9 +227,10 @@ pub(crate) struct ServerSettings {
     /// Configuration of the member.
     pub(crate) config: Config,
     pub(crate) extras: ExtraConfig,
-    /// Kind of token that logins return.
+    /// Kind of auth token that a login returns: a simple token or a JWT.
     pub(crate) auth_token: AuthTokenSetting,
-    /// Certificates for client and for peer connections, in that order. Each is `None` unless a URL uses `https://`.
+    /// Sources of the TLS certificates. The first item is for client connections, and the second is for peer
+    /// connections. An item is `None` if no URL for that kind of connection uses `https://`.
     pub(crate) tls: [Option<CertificateSource>; 2],
     /// Certificate revocation lists for client and for peer connections, in that order.
     pub(crate) crl_files: [Option<PathBuf>; 2],
@@ -245,8 +247,8 @@ pub(crate) struct ServerSettings {
 }
 
 impl Args {
-    /// Validates the flags and builds the server's settings. `cpus` is the number of passwords that may be hashed
-    /// concurrently.
+    /// Validates the flags and builds the server's settings from them. `cpus` sets how many passwords the server may
+    /// hash at the same time.
     ///
     /// # Errors
     /// Returns an [`ArgsError`] that names the first invalid flag.
@@ -325,8 +327,9 @@ impl Args {
         })
     }
 
-    /// Builds the settings that are not part of [`Config`]: client connection limits, automatic compaction, monitoring
-    /// and the emulated version. Listen addresses and HTTP options are not set here.
+    /// Builds the member's optional settings, which are not part of [`Config`]. They cover the limits for client
+    /// connections, automatic compaction, monitoring and the emulated version. The listen addresses and the HTTP
+    /// options keep their defaults, and the caller sets them afterwards.
     fn extra_config(&self) -> Result<ExtraConfig, ArgsError> {
         let mut extras = ExtraConfig::default();
         extras.clients = self.clients.rules();

@@ -18,14 +18,16 @@ pub(crate) enum CertificateSource {
     SelfSigned {
         /// Host names and IP addresses to include in the certificate.
         hosts: Vec<String>,
-        /// Validity of the certificate, in years.
+        /// Time for which the generated certificate is valid, in years.
         years: u32,
-        /// CA certificate file for verifying the certificate that the other end of a connection presents.
+        /// Path of the file with the CA certificates. They are used to verify the certificate that the other end of a
+        /// connection presents.
         authority: Option<PathBuf>,
     },
 }
 
-/// TLS flags: certificate and key files in PEM format, versions and cipher suites.
+/// Flags that configure TLS. They name the certificate and key files, which are in PEM format, and they select the TLS
+/// versions and cipher suites.
 #[derive(clap::Args, Clone, Debug, PartialEq, Eq)]
 pub(crate) struct TlsArgs {
     /// Server certificate for clients, with intermediate certificates; a renewed file is read without a restart.
@@ -128,8 +130,8 @@ enum TlsVersion {
 }
 
 impl TlsArgs {
-    /// Returns the certificate source for client connections. `urls` are the client URLs, and `https` says whether they
-    /// use TLS.
+    /// Determines where the certificate for client connections comes from. `urls` are the member's client URLs. `https`
+    /// is true if clients connect over TLS.
     ///
     /// # Errors
     /// Returns an error if a required flag is missing.
@@ -163,8 +165,8 @@ impl TlsArgs {
         )
     }
 
-    /// Returns the certificate source for peer connections. A CA is required unless `--peer-auto-tls` is given, because
-    /// members cannot authenticate each other without one.
+    /// Determines where the certificate for peer connections comes from. The flags must name a CA, because members
+    /// cannot authenticate each other without one. The only exception is `--peer-auto-tls`, which needs no CA.
     ///
     /// # Errors
     /// Returns an error if a required flag is missing or two flags conflict.
@@ -197,12 +199,14 @@ impl TlsArgs {
         files(https, certificate, key, &self.peer_trusted_ca_file)
     }
 
-    /// Returns the certificate revocation lists for client and for peer connections, in that order.
+    /// Returns the paths of the certificate revocation lists. The first path is for client connections, and the second
+    /// is for peer connections.
     pub(super) fn crl_files(&self) -> [Option<PathBuf>; 2] {
         [self.client_crl_file.clone(), self.peer_crl_file.clone()]
     }
 
-    /// Returns the TLS versions and cipher suites for client and peer connections.
+    /// Returns the TLS versions and the cipher suites that the flags allow. They apply to both client connections and
+    /// peer connections.
     ///
     /// # Errors
     /// Returns an error if `--tls-min-version` is higher than `--tls-max-version`.
@@ -222,8 +226,9 @@ impl TlsArgs {
         })
     }
 
-    /// Returns the TLS flags that were given but have no effect. `clients` is whether client connections use TLS, and
-    /// `peers` is whether peer connections do.
+    /// Returns the names of the TLS flags that were given but have no effect, because the connections that they
+    /// configure do not use TLS. `clients` is true if client connections use TLS. `peers` is true if peer connections
+    /// use TLS.
     pub(super) fn unused_flags(&self, clients: bool, peers: bool) -> Vec<&'static str> {
         let flags = [
             (clients, "cert-file", self.cert_file.is_some()),
@@ -259,14 +264,17 @@ impl TlsArgs {
     }
 }
 
-/// Builds the error for a flag whose value is a file path.
+/// Builds the error for an invalid flag whose value is a file path. The error names the flag, the path and the reason.
 fn file_flag_error(flag: &'static str, file: &Option<PathBuf>, reason: &'static str) -> ArgsError {
     let file = file.as_ref().map(|file| file.display().to_string());
     ArgsError::new(flag, file.unwrap_or_default(), reason)
 }
 
-/// Returns the certificate files for client or peer connections. `certificate` and `key` each pair a flag name, which
-/// is used in error messages, with that flag's value.
+/// Returns the certificate files to use for client connections or for peer connections. Returns `None` if `https` is
+/// false.
+///
+/// `certificate` and `key` are each a pair of a flag's name and that flag's value. The name is only used in error
+/// messages.
 fn files(
     https: bool,
     certificate: (&'static str, &Option<PathBuf>),

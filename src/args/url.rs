@@ -5,7 +5,7 @@ use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::str::FromStr;
 
-/// Joins values with commas, as they are written in a flag.
+/// Joins `values` with commas, which is how a list is written in the value of a flag.
 pub(super) fn joined<T: fmt::Display>(values: &[T]) -> String {
     values
         .iter()
@@ -14,11 +14,14 @@ pub(super) fn joined<T: fmt::Display>(values: &[T]) -> String {
         .join(",")
 }
 
-/// Listen addresses, split into two lists. If any URL is `https://`, the first list holds the TLS addresses and the
-/// second the plaintext ones. Otherwise, the first list holds all addresses and the second is empty.
+/// The socket addresses to listen on, as two lists.
+///
+/// If at least one listen URL uses `https://`, the first list holds the TLS addresses and the second list holds the
+/// plaintext addresses. If no URL uses `https://`, the first list holds the plaintext addresses and the second list is
+/// empty.
 pub(super) type ListenAddresses = (Vec<SocketAddr>, Vec<SocketAddr>);
 
-/// Converts listen URLs to socket addresses, grouped by scheme.
+/// Converts listen URLs to socket addresses, and separates the `https://` addresses from the `http://` addresses.
 pub(super) fn split_by_scheme(
     flag: &'static str,
     urls: &[HttpUrl],
@@ -34,8 +37,8 @@ pub(super) fn split_by_scheme(
     })
 }
 
-/// Returns whether the URLs use `https://`. Mixing `http://` and `https://` is an error, because either all of the
-/// members are reached over TLS or none is.
+/// Checks that all `urls` have the same scheme, and returns true if that scheme is `https://`. A mix of `http://` and
+/// `https://` is an error, because a cluster uses TLS either for all of its members or for none.
 pub(super) fn require_same_scheme(flag: &'static str, urls: &[HttpUrl]) -> Result<bool, ArgsError> {
     let secure = urls.iter().filter(|url| url.secure).count();
     if secure != 0 && secure != urls.len() {
@@ -45,8 +48,8 @@ pub(super) fn require_same_scheme(flag: &'static str, urls: &[HttpUrl]) -> Resul
     Ok(secure != 0)
 }
 
-/// Converts listen URLs to socket addresses. As in etcd, host names are not resolved, so that a listener never depends
-/// on DNS.
+/// Converts listen URLs to socket addresses. The host must be an IP address or `localhost`. As in etcd, other host
+/// names are not resolved, so that opening a listener never depends on DNS.
 pub(super) fn socket_addresses(
     flag: &'static str,
     urls: &[HttpUrl],

@@ -7,20 +7,20 @@ use super::page::{HEADER_BYTES, LeafElement, PageHeader, PageKind, child, read_u
 use bytes::Bytes;
 use std::io::{Read, Seek};
 
-/// Size in bytes of the header at the start of a stored bucket. In a small bucket, the bucket's only page follows the
-/// header inline.
+/// Size in bytes of the header with which every stored bbolt bucket begins. If a bucket is small enough to fit into one
+/// page, that page is stored directly after the header.
 const BUCKET_HEADER_BYTES: usize = 16;
 
 /// A key-value pair in a bbolt bucket.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BoltRow {
-    /// The key.
+    /// The key of this key-value pair.
     pub key: Bytes,
     /// The value stored under the key.
     pub value: BoltValue,
 }
 
-/// The value of a row in a bbolt bucket.
+/// The value of one key-value pair in a bbolt bucket.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum BoltValue {
     /// A plain byte string.
@@ -33,13 +33,15 @@ pub enum BoltValue {
 /// memory.
 #[derive(Debug)]
 pub struct BucketCursor {
-    /// The bucket to iterate over. It becomes `None` when the first call of `next` loads the bucket's root page.
+    /// The bucket to iterate over, as long as the iteration has not begun. The first call of `next` loads the bucket's
+    /// root page and sets this field to `None`.
     unopened: Option<BucketLocation>,
-    /// Pages from the root to the current leaf, each with the index of its next element.
+    /// The cursor's path through the B+tree, from the root page to the current leaf page. Each page is paired with the
+    /// index of the next element to visit in that page.
     path: Vec<(BoltPage, usize)>,
     /// Number of pages visited so far, used to detect cycles.
     visited: u64,
-    /// Key of the previous row, used to check the key order.
+    /// The key that the cursor returned last. It is used to verify that the keys are in ascending order.
     previous_key: Option<Bytes>,
 }
 
@@ -54,11 +56,11 @@ impl BucketCursor {
         }
     }
 
-    /// Returns the next row, or `None` after the last one.
+    /// Returns the next key-value pair of the bucket, or `None` after the last pair.
     ///
     /// # Errors
-    /// Returns [`BoltError::Failed`] on an I/O error and [`BoltError::Damaged`] for an invalid page. The rest of the
-    /// bucket is then unreadable.
+    /// Returns [`BoltError::Failed`] on an I/O error and [`BoltError::Damaged`] for an invalid page. After an error,
+    /// the rest of the bucket cannot be read.
     pub fn next<F: Read + Seek>(
         &mut self,
         database: &mut BoltDatabase<F>,

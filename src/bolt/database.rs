@@ -10,7 +10,7 @@ use std::io::{Read, Seek, SeekFrom};
 /// requires.
 const PAGE_BYTES_MAX: u64 = 1 << 30;
 
-/// A bbolt file opened for reading, as of its latest commit.
+/// A bbolt file that is open for reading. Reads see the data of the file's most recently committed transaction.
 #[derive(Debug)]
 pub struct BoltDatabase<F> {
     file: F,
@@ -20,9 +20,11 @@ pub struct BoltDatabase<F> {
 /// Location of a bucket's key-value pairs in a bbolt file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum BucketLocation {
-    /// The rows are in the tree with this root page.
+    /// The bucket's key-value pairs are stored in a B+tree of their own. The field is the page number of the tree's
+    /// root.
     Tree(u64),
-    /// The rows are in this page, which is stored inline in the bucket's value.
+    /// The bucket is small, so its key-value pairs fit into one page that is stored inline, in the parent bucket. The
+    /// field holds the bytes of that page.
     Inline(Bytes),
 }
 
@@ -35,7 +37,8 @@ pub(super) struct BoltPage {
 }
 
 impl<F: Read + Seek> BoltDatabase<F> {
-    /// Opens `file`, whose first `length` bytes are the database, and reads its meta pages.
+    /// Opens a bbolt database for reading, and reads its meta pages. The database occupies the first `length` bytes of
+    /// `file`.
     ///
     /// # Errors
     /// Returns [`BoltError::Failed`] on an I/O error, [`BoltError::Foreign`] if neither meta page is valid, and
@@ -66,17 +69,18 @@ impl<F: Read + Seek> BoltDatabase<F> {
         self.meta.pages * self.meta.page_size
     }
 
-    /// Returns the number of pages of all kinds.
+    /// Returns the total number of pages in the file, regardless of their type.
     pub(super) fn pages(&self) -> u64 {
         self.meta.pages
     }
 
-    /// Returns the number of the root page of the B+tree that lists the top-level buckets.
+    /// Returns the page number of the root of the B+tree that lists the top-level buckets.
     pub(super) fn root(&self) -> u64 {
         self.meta.root
     }
 
-    /// Reads a branch or leaf page together with its overflow pages.
+    /// Reads the page with the given page number, together with its overflow pages. The page must be a branch page or a
+    /// leaf page.
     pub(super) fn page(&mut self, number: u64) -> Result<BoltPage, BoltError> {
         let damaged = |what| BoltError::Damaged { page: number, what };
         if number < 2 || number >= self.meta.pages {
@@ -117,7 +121,8 @@ impl<F: Read + Seek> BoltDatabase<F> {
     }
 }
 
-/// Reads the meta page at offset `offset`. Returns `None` if there is no valid one.
+/// Reads the bbolt meta page that starts at byte `offset` of `file`. `length` is the size of the database in bytes.
+/// Returns `None` if there is no valid meta page at that offset.
 fn meta_at(
     file: &mut (impl Read + Seek),
     length: u64,

@@ -5,7 +5,7 @@ use std::io;
 /// An error from reading a bbolt file.
 #[derive(Debug, thiserror::Error)]
 pub enum BoltError {
-    /// Reading from the underlying source failed.
+    /// An I/O error occurred while the file was being read.
     #[error("cannot read the file: {0}")]
     Failed(#[from] io::Error),
     /// The file is not a bbolt database.
@@ -14,9 +14,9 @@ pub enum BoltError {
     /// The file is truncated.
     #[error("the file is truncated: it has {found} bytes of the expected {expected}")]
     CutShort {
-        /// Actual length in bytes.
+        /// Actual length of the file, in bytes.
         found: u64,
-        /// Length in bytes that the meta page requires.
+        /// Length in bytes that the file should have according to its meta page.
         expected: u64,
     },
     /// A page is invalid or inconsistent with the rest of the file.
@@ -24,7 +24,8 @@ pub enum BoltError {
     Damaged {
         /// Number of the damaged page.
         page: u64,
-        /// Description of the damage. The error message prints it directly after "page N".
+        /// Description of the damage, phrased to follow the words "page N" in the error message. An example is "has
+        /// unsorted keys".
         what: &'static str,
     },
 }

@@ -3,13 +3,14 @@
 
 use super::page::{HEADER_BYTES, PageHeader, PageKind, read_u32, read_u64};
 
-/// Number of bytes in use at the start of a meta page.
+/// Number of bytes that the header and the fields of a bbolt meta page occupy. The rest of the page is unused.
 pub(super) const META_BYTES: usize = HEADER_BYTES + 64;
 
 const MAGIC: u32 = 0xED0C_DAED;
 const VERSION: u32 = 2;
 
-/// Freelist page number meaning that no freelist is stored. bbolt then finds the free pages by scanning.
+/// Special page number that a bbolt meta page uses to say that the file contains no freelist. bbolt then finds the free
+/// pages by scanning the file.
 const NO_FREELIST: u64 = u64::MAX;
 
 /// Supported page sizes in bytes.
@@ -28,7 +29,7 @@ pub(super) const PAGE_SIZES: [u64; 15] = {
 pub(super) struct MetaPage {
     /// Page size in bytes.
     pub(super) page_size: u64,
-    /// Number of the root page of the B+tree that lists the top-level buckets.
+    /// Page number of the root of the B+tree that lists the top-level buckets.
     pub(super) root: u64,
     /// Number of pages in the file, including free ones.
     pub(super) pages: u64,
@@ -37,7 +38,8 @@ pub(super) struct MetaPage {
 }
 
 impl MetaPage {
-    /// Parses the start of a page. Returns `None` if it is not a valid meta page.
+    /// Parses a bbolt meta page from the first bytes of the page. Returns `None` if the bytes are not a valid meta
+    /// page.
     pub(super) fn parse(bytes: &[u8; META_BYTES]) -> Option<MetaPage> {
         let fields = &bytes[HEADER_BYTES..];
         let is_valid = read_u32(fields, 0) == MAGIC
@@ -52,7 +54,8 @@ impl MetaPage {
         (is_valid && PAGE_SIZES.contains(&meta.page_size)).then_some(meta)
     }
 
-    /// Encodes this meta page as a full page with the given page number.
+    /// Encodes these fields as a complete bbolt meta page, padded to the page size. `number` is the page number to
+    /// write into the header.
     pub(super) fn encode(&self, number: u64) -> Vec<u8> {
         let head = PageHeader {
             number,

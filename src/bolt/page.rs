@@ -3,7 +3,8 @@
 /// Size in bytes of the header that every page starts with.
 pub(super) const HEADER_BYTES: usize = 16;
 
-/// Size in bytes of the fixed part of one element (entry) of a branch or leaf page, excluding its key and value.
+/// Size in bytes of the fixed-size header of one element in a bbolt branch or leaf page. The element's key and value
+/// are stored separately and are not included.
 pub(super) const ELEMENT_BYTES: usize = 16;
 
 /// The type of a bbolt page, as stored in the flags of its header.
@@ -17,7 +18,7 @@ pub(super) enum PageKind {
 /// The header of a bbolt page.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct PageHeader {
-    /// The page's own number.
+    /// Page number of the page that this header belongs to.
     pub(super) number: u64,
     pub(super) kind: PageKind,
     /// Number of elements in the page.
@@ -27,7 +28,7 @@ pub(super) struct PageHeader {
 }
 
 impl PageHeader {
-    /// Parses a header. Returns `None` unless it belongs to a branch, leaf or meta page.
+    /// Parses the header of a bbolt page. Returns `None` if the page is not a branch page, a leaf page or a meta page.
     pub(super) fn parse(bytes: &[u8; HEADER_BYTES]) -> Option<PageHeader> {
         let flags = u16::from_le_bytes([bytes[8], bytes[9]]);
         let mut kinds = [PageKind::Branch, PageKind::Leaf, PageKind::Meta].into_iter();
@@ -49,17 +50,18 @@ impl PageHeader {
     }
 }
 
-/// An element of a leaf page.
+/// One element of a bbolt leaf page: a key and its value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct LeafElement<'a> {
-    /// Whether the value is a bucket.
+    /// Whether the value of this element is a nested bucket rather than plain bytes.
     pub(super) bucket: bool,
     pub(super) key: &'a [u8],
     pub(super) value: &'a [u8],
 }
 
 impl LeafElement<'_> {
-    /// Parses element `at` of a leaf page. Returns `None` if the element is out of bounds or has unknown flags.
+    /// Parses the element with index `at` in the leaf page `page`. Returns `None` if the element lies outside the page
+    /// or has unknown flags.
     pub(super) fn parse(page: &[u8], at: usize) -> Option<LeafElement<'_>> {
         let from = page.get(HEADER_BYTES + at * ELEMENT_BYTES..)?;
         let element = from.first_chunk::<ELEMENT_BYTES>()?;
@@ -78,7 +80,8 @@ impl LeafElement<'_> {
     }
 }
 
-/// Returns the child page number in element `at` of a branch page, or `None` if the element is out of bounds.
+/// Returns the page number of a child of the branch page `page`. `at` is the index of the element that points to the
+/// child. Returns `None` if that element lies outside the page.
 pub(super) fn child(page: &[u8], at: usize) -> Option<u64> {
     let from = page.get(HEADER_BYTES + at * ELEMENT_BYTES..)?;
     Some(read_u64(from.first_chunk::<ELEMENT_BYTES>()?, 8))

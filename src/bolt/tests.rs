@@ -43,7 +43,8 @@ fn read(file: &[u8]) -> Result<BTreeMap<Vec<u8>, Rows>, BoltError> {
     Ok(buckets)
 }
 
-/// Returns buckets with enough rows for two levels of branch pages, and with a value that needs overflow pages.
+/// Returns sample buckets for the tests. One bucket has so many keys that its B+tree needs two levels of branch pages.
+/// It also has one value that is so large that it needs overflow pages.
 fn sample() -> BTreeMap<Vec<u8>, Rows> {
     let row = |at: u32| (at.to_be_bytes().repeat(20), vec![7; at as usize % 50]);
     let mut rows: Rows = (0..400).map(row).collect();
@@ -145,7 +146,8 @@ fn non_bbolt_or_truncated_file_is_rejected_with_reason() {
     );
 }
 
-/// Reads two files that `etcdctl snapshot save` wrote for small clusters. Both still have their trailing checksum.
+/// Reads two snapshot files that `etcdctl snapshot save` wrote for small clusters. Both files still end in the checksum
+/// that etcd appends to a snapshot.
 #[test]
 fn snapshots_written_by_etcd_are_readable() {
     let directory = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/testdata/etcd");

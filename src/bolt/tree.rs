@@ -7,18 +7,18 @@
 use super::meta::MetaPage;
 use super::page::{ELEMENT_BYTES, HEADER_BYTES, PageHeader, PageKind};
 
-/// Output buffer for the finished pages of a bbolt file. It assigns their page numbers.
+/// Collects the finished pages of a bbolt file in an output buffer, and assigns a page number to each page.
 #[derive(Debug)]
 pub struct PageWriter {
     page_size: u64,
-    /// Number of the next page.
+    /// Page number that the next written page will get.
     next: u64,
     bytes: Vec<u8>,
 }
 
 impl PageWriter {
-    /// Creates a writer that starts at page 2, after the meta pages. `page_size` is in bytes and must be a power of two
-    /// of at least 1,024.
+    /// Creates a writer whose first page gets the number 2, because pages 0 and 1 are the meta pages. `page_size` is in
+    /// bytes. It must be a power of two and at least 1,024.
     pub fn new(page_size: u64) -> PageWriter {
         PageWriter {
             page_size,
@@ -27,18 +27,18 @@ impl PageWriter {
         }
     }
 
-    /// Returns the number of pages so far, including the two meta pages.
+    /// Returns the number of pages that have been written so far, plus two for the meta pages.
     pub fn count(&self) -> u64 {
         self.next
     }
 
-    /// Takes the bytes of the pages that were finished since the last call.
+    /// Removes and returns the bytes of all pages that have been finished since the previous call of this method.
     pub fn take(&mut self) -> Vec<u8> {
         std::mem::take(&mut self.bytes)
     }
 
-    /// Encodes the first two pages of a bbolt file, the meta pages. `count` is the number of pages in the file, and
-    /// `root` is the root page of the B+tree that lists the buckets.
+    /// Encodes the first two pages of a bbolt file, which are its meta pages. `count` is the total number of pages in
+    /// the file. `root` is the page number of the root of the B+tree that lists the buckets.
     pub fn first_two(page_size: u64, root: u64, count: u64) -> Vec<u8> {
         let meta = |commit| MetaPage {
             page_size,
@@ -49,7 +49,8 @@ impl PageWriter {
         [meta(1).encode(0), meta(0).encode(1)].concat()
     }
 
-    /// Encodes `node` as the next page and empties it. Returns the page number.
+    /// Encodes the contents of `node` as the next page of the file, and leaves `node` empty. Returns the page number of
+    /// the encoded page.
     fn push(&mut self, node: &mut PageBuilder) -> u64 {
         let (number, begin) = (self.next, self.bytes.len());
         let pages = (node.length() as u64).div_ceil(self.page_size);
@@ -76,11 +77,11 @@ impl PageWriter {
     }
 }
 
-/// Builds one bbolt B+tree, either of a bucket's rows or of the list of buckets, and emits its pages to a
-/// [`PageWriter`].
+/// Builds one B+tree of a bbolt file, and passes the finished pages to a [`PageWriter`]. The tree holds either the
+/// key-value pairs of one bucket, or the list of all buckets.
 #[derive(Debug)]
 pub struct TreeBuilder {
-    /// The page that is being filled at each level, starting with the leaf level.
+    /// The partly filled page at each level of the B+tree. The first item is the leaf level.
     levels: Vec<PageBuilder>,
 }
 
@@ -92,7 +93,7 @@ impl Default for TreeBuilder {
 }
 
 impl TreeBuilder {
-    /// Adds a row. Its key must be greater than all earlier keys.
+    /// Adds a key-value pair to the tree. `key` must be greater than all keys that were added before.
     pub fn row(&mut self, key: &[u8], value: &[u8], pages: &mut PageWriter) {
         let payload = PageElementPayload::Value {
             bucket: false,
@@ -101,7 +102,8 @@ impl TreeBuilder {
         self.add(0, key, value, payload, pages);
     }
 
-    /// Adds a bucket with the root page `root`. Its name must be greater than all earlier names.
+    /// Adds a bucket called `name` to the tree. `root` is the page number of the root of the bucket's own B+tree.
+    /// `name` must be greater than the names of all buckets that were added before.
     pub fn bucket(&mut self, name: &[u8], root: u64, pages: &mut PageWriter) {
         // The root page is followed by the bucket's sequence number, which this writer leaves at 0.
         let value = [root.to_le_bytes(), [0; 8]].concat();
@@ -112,7 +114,8 @@ impl TreeBuilder {
         self.add(0, name, &value, payload, pages);
     }
 
-    /// Emits the partly filled pages and returns the number of the root page.
+    /// Completes the B+tree by writing the pages that are still only partly filled. Returns the page number of the
+    /// tree's root.
     pub fn finish(mut self, pages: &mut PageWriter) -> u64 {
         let mut level = 0;
         loop {
@@ -161,12 +164,12 @@ impl TreeBuilder {
     }
 }
 
-/// A branch or leaf page that is being filled.
+/// A branch or leaf page of a bbolt B+tree, to which elements are still being added.
 #[derive(Debug)]
 struct PageBuilder {
     kind: PageKind,
     elements: Vec<PendingPageElement>,
-    /// The keys, each followed by its value.
+    /// The keys and values of the page, concatenated. Each key is directly followed by its value.
     data: Vec<u8>,
 }
 
@@ -192,7 +195,7 @@ impl PageBuilder {
 
 #[derive(Debug)]
 struct PendingPageElement {
-    /// Offset of the key in the page's `data`.
+    /// Offset of this element's key in the `data` buffer of the page that is being built.
     offset: usize,
     key_len: u32,
     payload: PageElementPayload,
@@ -205,8 +208,9 @@ enum PageElementPayload {
 }
 
 impl PendingPageElement {
-    /// Encodes this element of a bbolt page. `data_distance` is the number of bytes from the element to the start of
-    /// the area that holds the page's keys and values.
+    /// Encodes the fixed-size part of this bbolt page element. A page stores all its keys and values in one area, which
+    /// follows the elements. `data_distance` is the number of bytes from the start of this element to the start of that
+    /// area.
     fn bytes(&self, data_distance: usize) -> [u8; ELEMENT_BYTES] {
         let position = u32::try_from(data_distance + self.offset)
             .expect("an offset within a page fits in u32");

@@ -7,25 +7,29 @@ use bcrypt::{BcryptResult, HashParts, Version};
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
 
-/// Number of distinct bcrypt salts in simulations. With 16, two users with the same password rarely get the same hash,
-/// while different simulation runs often reuse a cached one.
+/// Number of different bcrypt salts that simulations use. The number is a compromise. It is large enough that two users
+/// with the same password rarely get the same hash. It is small enough that simulation runs can often reuse a cached
+/// hash.
 const SALTS: u8 = 16;
 
-/// Maximum number of cached bcrypt hashes. The simulator's generated workloads use only a few dozen passwords.
+/// Maximum number of bcrypt hashes in the cache. The limit is generous, because the workloads that the simulator
+/// generates use only a few dozen passwords.
 const CACHE_ENTRIES_MAX: usize = 10_000;
 
-/// Cache key: password, cost and salt.
+/// The inputs of one bcrypt computation: password, cost and salt. They form the key of the hash cache.
 type HashInput = (Vec<u8>, u32, [u8; 16]);
 
 static CACHE: Mutex<BTreeMap<HashInput, String>> = Mutex::new(BTreeMap::new());
 
-/// Hashes `password` like [`bcrypt::hash`], but picks the salt from a small fixed set.
+/// Hashes `password` like [`bcrypt::hash`], except that the salt is picked from a small fixed set. That allows the
+/// result to be cached.
 pub(super) fn hash(password: &[u8], cost: u32) -> BcryptResult<String> {
     let [random] = random_bytes::<1>();
     cached_hash((password.to_vec(), cost, [random % SALTS; 16]))
 }
 
-/// Checks `password` against a stored hash like [`bcrypt::verify`], using the cache.
+/// Checks `password` against the hash `stored`. The result is the same as that of [`bcrypt::verify`], but a cached
+/// computation is reused if there is one.
 pub(super) fn verify(password: &[u8], stored: &str) -> BcryptResult<bool> {
     let parts: HashParts = stored.parse()?;
     let computed = cached_hash((password.to_vec(), parts.get_cost(), parts.get_salt_raw()))?;

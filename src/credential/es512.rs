@@ -11,14 +11,16 @@ use serde_json::{Map, Value};
 
 const METHOD: &str = "ES512";
 
-/// A member's ES512 keys. The signing key is absent on a member that only verifies tokens.
+/// The keys with which a member signs and verifies JWTs that use the ES512 algorithm. A member that only verifies
+/// tokens has no signing key.
 pub(super) struct Es512Keys {
     signing: Option<SigningKey>,
     verifying: VerifyingKey,
 }
 
 impl Es512Keys {
-    /// Parses ES512 keys from PEM, following the same rules as [`super::jwt_keys::read`].
+    /// Parses the private and the public key for the ES512 algorithm from PEM. As with [`super::jwt_keys::read`],
+    /// either key may be omitted, and a missing public key is derived from the private key.
     ///
     /// # Errors
     /// Returns a [`JwtError`] if both keys are missing or a key cannot be parsed.

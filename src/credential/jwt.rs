@@ -11,16 +11,17 @@ use serde_json::{Map, Value, json};
 use std::fmt;
 use std::time::Duration;
 
-/// Signs and verifies JWTs with a member's keys, signing method and token lifetime. The `Debug` output contains no key.
+/// Signs and verifies JWTs. It holds the member's keys, the signing method and the lifetime of new tokens. Its `Debug`
+/// output does not contain the keys.
 pub struct Jwt {
     method: SigningMethod,
     ttl: Duration,
 }
 
-/// A JWT signing method with its keys. The signing key is absent on a member that only verifies tokens.
+/// A JWT signing algorithm together with the keys for it. A member that only verifies tokens has no signing key.
 enum SigningMethod {
     Es512(Es512Keys),
-    /// Any method that the `jsonwebtoken` crate supports.
+    /// Any signing method other than ES512. These methods are implemented by the `jsonwebtoken` crate.
     Other {
         algorithm: Algorithm,
         signing: Option<EncodingKey>,
@@ -38,9 +39,13 @@ pub(crate) struct JwtClaims {
 }
 
 impl Jwt {
-    /// Creates a JWT signer and verifier from PEM keys. For the `HS` methods, `private` is the shared secret itself. At
-    /// least one key is required; with only the public key, the member verifies tokens but cannot sign them. `ttl` is
-    /// the lifetime of new tokens.
+    /// Creates a signer and verifier of JWTs that uses the signing `method`. `ttl` is the lifetime of new tokens.
+    ///
+    /// `private` and `public` are keys in PEM format. For the HMAC methods, such as `HS256`, `private` is instead the
+    /// raw shared secret.
+    ///
+    /// At least one of the two keys is required. A member that has only the public key can verify tokens but cannot
+    /// sign them.
     ///
     /// # Errors
     /// Returns a [`JwtError`] if the method is unknown, a key is missing or invalid, or the two keys do not match.
@@ -75,16 +80,17 @@ impl Jwt {
         }
     }
 
-    /// Signs a JWT for `user`, whose password was verified at auth revision `revision`. Returns `None` if this member
-    /// has no signing key.
+    /// Creates a signed JWT for `user`. `revision` is the auth revision at which the user's password was verified, and
+    /// `now` is the current Unix time in seconds. Returns `None` if this member has no signing key.
     pub(crate) fn sign(&self, user: &UserName, revision: u64, now: u64) -> Option<String> {
         let exp = now.saturating_add(self.ttl.as_secs());
         let claims = json!({ "username": user.as_str(), "revision": revision, "exp": exp });
         self.method.sign(&claims)
     }
 
-    /// Returns the claims of `token` if its signature is valid, its claims have the right types, and it is valid at the
-    /// Unix time `now`. There is no leeway for clock skew.
+    /// Verifies the JWT `token` and returns its claims. Returns `None` if the signature is invalid, if a claim has the
+    /// wrong type, or if the token is expired or not yet valid at the Unix time `now`. The time checks allow no
+    /// tolerance for clock skew.
     pub(crate) fn verify(&self, token: &str, now: u64) -> Option<JwtClaims> {
         let claims = self.method.verify(token)?;
         // Times before 1970 count as past, and times too large for `u64` as future. A missing claim is the same as
@@ -162,7 +168,7 @@ impl SigningMethod {
     }
 }
 
-/// Truncates a JSON number to an integer, as etcd does.
+/// Converts a number from a JWT claim to an integer by dropping its fractional part, as etcd does.
 #[expect(
     clippy::cast_possible_truncation,
     clippy::cast_sign_loss,

@@ -12,7 +12,7 @@ use ring::signature::{
 };
 use x509_cert::der::{Decode as _, Encode as _};
 
-/// Error in the JWT signing method or keys.
+/// Error for a JWT configuration whose signing method or keys are invalid.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum JwtError {
     /// The signing method is unknown.
@@ -20,12 +20,12 @@ pub enum JwtError {
         "sign-method: '{0}' is not one of HS256, HS384, HS512, RS256, RS384, RS512, PS256, PS384, PS512, ES256, ES384, ES512, EdDSA"
     )]
     Method(String),
-    /// A required key is missing: either no key was given at all, or an `HS` method has no secret. The field is the
-    /// name of the missing option.
+    /// A required key is missing. Either no key was given at all, or an HMAC signing method such as `HS256` was given
+    /// no secret. The field is the name of the option that must supply the key, such as `priv-key`.
     #[error("{0}: a key is needed")]
     MissingKey(&'static str),
-    /// A key is invalid. The fields are the name of the key's option and the reason. The message never contains key
-    /// material.
+    /// A JWT key is invalid. The first field is the option that supplied the key, such as `priv-key`. The second field
+    /// is the reason why the key is invalid. The error message never contains key material.
     #[error("{0}: {1}")]
     Key(&'static str, String),
     /// The public key does not match the private key.
@@ -35,8 +35,9 @@ pub enum JwtError {
 
 type JwtKeyPair = (Option<EncodingKey>, DecodingKey);
 
-/// Parses the signing key, if `private` is given, and the verification key. Without `public`, the verification key is
-/// derived from `private`.
+/// Parses the JWT keys, and returns the signing key and the verification key. The signing key comes from `private`, and
+/// is absent if `private` is `None`. The verification key comes from `public`, or is derived from `private` if `public`
+/// is `None`.
 ///
 /// # Errors
 /// Returns a [`JwtError`] if both keys are missing or a key is invalid for `method`.
@@ -68,10 +69,11 @@ pub(super) fn invalid_key(name: &'static str) -> impl Fn(&dyn std::fmt::Display)
     move |cause| JwtError::Key(name, cause.to_string())
 }
 
-/// PEM label of a private key in SEC1 format.
+/// Label of the PEM block that holds an elliptic-curve private key in the SEC1 format.
 pub(super) const SEC1: &str = "EC PRIVATE KEY";
 
-/// Returns the private key block of a PEM file. Skips the curve parameters that `openssl ecparam -genkey` writes first.
+/// Returns the block of a PEM file that holds the private key. A block of curve parameters is skipped, because `openssl
+/// ecparam -genkey` writes such a block before the key.
 pub(super) fn private_block(text: &[u8]) -> Result<Pem, JwtError> {
     let blocks = pem::parse_many(text).map_err(|cause| invalid_key("priv-key")(&cause))?;
     let mut blocks = blocks.into_iter();
@@ -79,7 +81,8 @@ pub(super) fn private_block(text: &[u8]) -> Result<Pem, JwtError> {
     key.ok_or_else(|| invalid_key("priv-key")(&"the file contains no PEM key"))
 }
 
-/// Returns the private key in a PEM file as PKCS#8 or PKCS#1, the formats that `jsonwebtoken` accepts.
+/// Reads the private key from a PEM file. The key is returned in the PKCS#8 or PKCS#1 format, because the
+/// `jsonwebtoken` crate accepts only those two.
 fn private_key(method: Algorithm, text: &[u8]) -> Result<Pem, JwtError> {
     let block = private_block(text)?;
     let curve = match method {
@@ -108,7 +111,8 @@ fn signing_key(method: Algorithm, text: &[u8]) -> Result<EncodingKey, JwtError> 
     key.map_err(|cause| invalid_key("priv-key")(&cause))
 }
 
-/// Returns the public key from a PEM file that holds either a bare key or a certificate.
+/// Extracts the public key from a PEM file. The file may contain either the public key alone or a certificate that
+/// includes the key.
 pub(super) fn public_key(text: &[u8]) -> Result<Pem, JwtError> {
     let pem = pem::parse(text).map_err(|cause| invalid_key("pub-key")(&cause))?;
     match pem.tag() {
@@ -172,8 +176,8 @@ mod tests {
     use super::super::jwt::{Jwt, JwtError};
     use std::time::Duration;
 
-    /// Loads a test key. The keys were made with `openssl genpkey`, `openssl pkey -pubout` and `openssl req -x509`, and
-    /// protect nothing.
+    /// Loads a key file from the test data. The files were created with `openssl genpkey`, `openssl pkey -pubout` and
+    /// `openssl req -x509`. They are used only in tests, so they are not secret.
     macro_rules! key {
         ($name:literal) => {
             Some(&include_bytes!(concat!("testdata/", $name))[..])

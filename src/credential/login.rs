@@ -24,15 +24,16 @@ use crate::window::{self, DelayWindow};
 use std::sync::Arc;
 use tokio::time::Instant;
 
-/// Maximum number of attempts in one login. A login is retried only if the user's password changed while it was being
-/// verified, so normal use stays far below this limit.
+/// Maximum number of attempts that one login makes. A login needs another attempt only if the user's password is
+/// changed while the login is verifying it. In normal use, logins therefore stay far below this limit.
 const LOGIN_ATTEMPTS_MAX: usize = 8;
 
 /// Result of a successful login.
 pub(crate) struct LoginSuccess {
-    /// The complete token. It must be sent to the client only.
+    /// The auth token in the form that the client uses. The token is secret, so it must not be passed to anything
+    /// except that client.
     pub(crate) token: String,
-    /// Outcome of the log entry that issued the token.
+    /// Result of applying the `Authenticate` log entry that issued the token.
     pub(crate) outcome: ProposalOutcome,
 }
 
@@ -42,27 +43,29 @@ pub(crate) enum LoginError {
     /// The login was rejected, for example because of a wrong password.
     #[error(transparent)]
     Refused(#[from] ApplyError),
-    /// The ReadIndex or the raft proposal failed.
+    /// The login could not be completed, because its ReadIndex request or its raft proposal failed.
     #[error(transparent)]
     Node(#[from] NodeError),
-    /// The password check could not be carried out.
+    /// The password could not be verified, for example because the verification timed out. The password may still be
+    /// correct.
     #[error(transparent)]
     Password(#[from] PasswordError),
     /// This member has only a public key, so it cannot sign a JWT.
     #[error("auth: token signing attempted with verify-only key")]
     VerifyOnly,
-    /// The login gave up after [`LOGIN_ATTEMPTS_MAX`] attempts, because the user's password changed during each of them.
+    /// The login was abandoned after [`LOGIN_ATTEMPTS_MAX`] attempts. During each attempt, a concurrent request changed
+    /// the user's password.
     #[error("login gave up because the user's password changed during every attempt to verify it")]
     Contended,
 }
 
-/// One Authenticate request in progress.
+/// State of one login (an `Authenticate` request) while the member processes it.
 pub(crate) struct LoginAttempt<'a> {
-    /// The member that received the request.
+    /// The member that received the login request.
     pub(crate) node: &'a Node,
-    /// The member's password hashing workers.
+    /// The hasher that verifies the password on the member's worker threads.
     pub(crate) passwords: &'a PasswordHasher,
-    /// The member's JWT keys, or `None` if it issues simple tokens.
+    /// The keys with which the member signs JWTs. It is `None` if the member issues simple tokens instead of JWTs.
     pub(crate) jwt: Option<&'a Jwt>,
     /// Wall clock, used to set the expiry of a JWT.
     pub(crate) clock: &'a Clock,
@@ -70,15 +73,16 @@ pub(crate) struct LoginAttempt<'a> {
     pub(crate) user: &'a UserName,
     /// Password that the client presented.
     pub(crate) password: PlainPassword,
-    /// The client's request id, which is included in the events reported to the member's observer.
+    /// The request id that the client sent with the login call. The id is included in the events that the login reports
+    /// to the member's `Observer` hook.
     pub(crate) call: &'a str,
     /// Deadline after which the request fails with a timeout.
     pub(crate) deadline: Instant,
 }
 
 impl LoginAttempt<'_> {
-    /// Runs the login. It starts over if the user's credentials change during an attempt, for example through a
-    /// password change.
+    /// Performs the login. If the user's credentials change while the password is being verified, for example through a
+    /// password change, the login starts again from the beginning.
     ///
     /// # Errors
     /// Returns a [`LoginError`] if the login is rejected or cannot be completed.
@@ -91,8 +95,8 @@ impl LoginAttempt<'_> {
         Err(LoginError::Contended)
     }
 
-    /// Makes one login attempt. Returns `None` if the user's credentials changed meanwhile, so that the login must be
-    /// retried.
+    /// Makes one attempt to log in. Returns `None` if the user's credentials were changed during the attempt. The login
+    /// must then be retried.
     async fn try_once(&self) -> Result<Option<LoginSuccess>, LoginError> {
         let view = self.current_view().await?;
         let record = self.record(&view)?;
@@ -126,9 +130,10 @@ impl LoginAttempt<'_> {
         Ok(None)
     }
 
-    /// Proposes the `Authenticate` log entry that issues a token. `epoch` is the version of the user's credentials
-    /// against which the password was verified. Returns `None` if that version has changed by the time the entry is
-    /// applied.
+    /// Issues an auth token by proposing an `Authenticate` log entry.
+    ///
+    /// `epoch` is the version number that the user's credentials had when the password was verified. Returns `None` if
+    /// the credentials have a different version number by the time the entry is applied.
     async fn issue(&self, epoch: u64) -> Result<Option<LoginSuccess>, LoginError> {
         if self.jwt.is_some_and(|jwt| !jwt.can_sign()) {
             return Err(LoginError::VerifyOnly);
@@ -189,8 +194,9 @@ impl LoginAttempt<'_> {
         self.node.barrier(self.deadline).await
     }
 
-    /// Looks up the user's password hash and credential version in the state snapshot `view`. Returns `None` for an
-    /// unknown user, and an error if auth is disabled.
+    /// Looks up the user who is logging in, and returns that user's password hash and the version number of the user's
+    /// credentials. Both are read from `view`, a snapshot of the state. Returns `None` if the user does not exist, and
+    /// an error if auth is disabled.
     fn record(&self, view: &ReadView) -> Result<Option<LoginRecord>, LoginError> {
         if !view.state.auth_enabled() && !planted(Bug::DisableKeepsTokensB) {
             return Err(self.reject(view, ApplyError::AuthNotEnabled));
@@ -198,8 +204,8 @@ impl LoginAttempt<'_> {
         Ok(view.state.login_record(self.user))
     }
 
-    /// Reports to the member's observer that the login was rejected at the applied index of `view`, and returns `error`
-    /// as a login error.
+    /// Rejects the login with `error`, and returns `error` as a `LoginError`. The method also reports to the member's
+    /// `Observer` hook that the call was answered at the applied index of `view`.
     fn reject(&self, view: &ReadView, error: ApplyError) -> LoginError {
         let index = view.state.meta().applied_index;
         self.node.observer().observe(ObservedEvent::Served {

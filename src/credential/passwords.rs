@@ -14,11 +14,11 @@ use std::fmt;
 use std::sync::Arc;
 use tokio::time::Instant;
 
-/// Maximum password length in bytes, because bcrypt ignores everything after the first 72. Setting a longer password
-/// fails, as in etcd, and a login with a longer password never succeeds.
+/// Maximum length of a password, in bytes. The limit exists because bcrypt ignores everything after the first 72 bytes.
+/// As in etcd, an attempt to set a longer password fails. A login with a longer password always fails too.
 const PASSWORD_BYTES_MAX: usize = 72;
 
-/// Lowest cost that bcrypt allows. At this cost, computing a real salted hash takes about a millisecond.
+/// Lowest cost factor that bcrypt allows. At this cost, hashing one password takes about a millisecond.
 const LOWEST_COST: u32 = 4;
 
 /// A plaintext password from a client. The `Debug` output is redacted.
@@ -26,7 +26,7 @@ const LOWEST_COST: u32 = 4;
 pub(crate) struct PlainPassword(String);
 
 impl PlainPassword {
-    /// Wraps the password from a request.
+    /// Wraps a plaintext password that a client has sent in a request.
     pub(crate) fn new(text: String) -> PlainPassword {
         PlainPassword(text)
     }
@@ -40,7 +40,7 @@ impl PlainPassword {
         self.0.as_bytes()
     }
 
-    /// Whether part of the password would be ignored by bcrypt.
+    /// Whether the password is longer than 72 bytes. bcrypt would ignore the bytes beyond that limit.
     fn is_too_long(&self) -> bool {
         self.0.len() > PASSWORD_BYTES_MAX
     }
@@ -58,13 +58,14 @@ pub(crate) enum PasswordError {
     /// The password is longer than bcrypt's limit of 72 bytes.
     #[error("bcrypt: password length exceeds 72 bytes")]
     TooLong,
-    /// Too many requests are already waiting for a worker.
+    /// Too many requests are already waiting for a thread that hashes passwords.
     #[error("too many requests")]
     TooManyRequests,
-    /// The work did not finish before the deadline.
+    /// The password was not hashed or verified before the deadline.
     #[error("request timed out")]
     Timeout,
-    /// The operating system provided no randomness for a salt, or a worker died.
+    /// Hashing failed for an internal reason. Either the operating system could not provide random bytes for the salt,
+    /// or a worker thread died.
     #[error("password worker failed: {0}")]
     Worker(String),
 }
@@ -76,24 +77,27 @@ impl PasswordError {
     }
 }
 
-/// Hashes and verifies passwords on a member's worker threads. Clones share the workers.
+/// Hashes and verifies passwords on dedicated worker threads. All clones of a `PasswordHasher` share the same threads.
 #[derive(Clone)]
 pub(crate) struct PasswordHasher {
     shared: Arc<PasswordHasherInner>,
 }
 
 struct PasswordHasherInner {
-    /// bcrypt cost of new hashes, and of the dummy hash that is checked for users without a usable hash.
+    /// The bcrypt cost factor for new password hashes. The same cost is used for the dummy hash, against which a
+    /// password is checked if the user has no valid hash.
     cost: u32,
     workers: WorkerPool,
-    /// Dummy hash that a password is checked against when the user has no usable hash, so that the check takes the
-    /// usual time. It is well-formed, has the configured cost, and matches no known password.
+    /// Dummy bcrypt hash for users who have no valid password hash. Their password is checked against this hash, so
+    /// that the check takes as long as for any other user. The dummy hash is well-formed and has the configured cost,
+    /// but no known password matches it.
     decoy: String,
 }
 
 impl PasswordHasher {
-    /// Creates a hasher that runs `workers` hashes at a time (at least one). New hashes use the bcrypt `cost` (4 to
-    /// 31); simulations always use 4.
+    /// Creates a password hasher that computes up to `workers` hashes in parallel. It always has at least one worker.
+    /// New hashes get the bcrypt cost factor `cost`, which ranges from 4 to 31. Simulation builds ignore `cost` and
+    /// always use 4.
     pub(crate) fn new(cost: u32, workers: usize) -> PasswordHasher {
         let cost = if cfg!(simulated) { LOWEST_COST } else { cost };
         // 22 characters of salt and 31 of digest, in bcrypt's own alphabet.
@@ -107,11 +111,11 @@ impl PasswordHasher {
         }
     }
 
-    /// Hashes `password` for storage.
+    /// Computes the bcrypt hash of `password`, which is stored in place of the password.
     ///
     /// # Errors
-    /// Returns [`PasswordError::TooLong`] above 72 bytes, [`PasswordError::TooManyRequests`] if too many requests are
-    /// waiting, and [`PasswordError::Timeout`] if the hash is not ready by `deadline`.
+    /// Returns [`PasswordError::TooLong`] if the password is longer than 72 bytes, [`PasswordError::TooManyRequests`]
+    /// if too many requests are waiting, and [`PasswordError::Timeout`] if the hash is not ready by `deadline`.
     pub(crate) async fn hash(
         &self,
         password: PlainPassword,
@@ -130,8 +134,11 @@ impl PasswordHasher {
         Ok(PasswordHash(Bytes::from(hash.into_bytes())))
     }
 
-    /// Returns whether `password` matches `hash`. If `hash` is missing or invalid, it checks a dummy hash and returns
-    /// `false`, so that timing does not reveal whether a user exists or has a password.
+    /// Returns whether `password` matches `hash`.
+    ///
+    /// If `hash` is missing or invalid, the result is `false`, but the password is still checked against a dummy hash.
+    /// The call therefore takes the usual time, and its duration does not reveal whether a user exists or has a
+    /// password.
     ///
     /// # Errors
     /// Returns [`PasswordError::TooManyRequests`] if too many requests are waiting, and [`PasswordError::Timeout`] if
@@ -167,8 +174,8 @@ impl From<WorkerPoolError> for PasswordError {
     }
 }
 
-/// Returns a stored password hash as text if it is a valid bcrypt hash. The check is needed because an administrator
-/// can store arbitrary bytes as a hash.
+/// Returns the stored password hash as text, or `None` if it is not a valid bcrypt hash. The check is needed because an
+/// administrator can store arbitrary bytes as a user's password hash.
 fn valid_bcrypt_hash(hash: &PasswordHash) -> Option<String> {
     let text = std::str::from_utf8(&hash.0).ok()?;
     let parts: bcrypt::HashParts = text.parse().ok()?;
@@ -190,12 +197,13 @@ mod tests {
         PasswordHash(Bytes::copy_from_slice(text.as_bytes()))
     }
 
-    /// Returns a deadline that leaves enough time for any hash in these tests.
+    /// Returns a deadline that is far enough away for any password hashing in these tests to finish.
     fn deadline() -> Instant {
         Instant::now() + std::time::Duration::from_secs(60)
     }
 
-    /// Runs `test` on madsim in a simulation build, and on tokio in a real build.
+    /// Runs the future `test` to completion. It uses the madsim runtime in a simulation build, and the tokio runtime in
+    /// any other build.
     fn block_on(test: impl Future<Output = ()> + 'static) {
         // Erase the future's type, so that the runtime is compiled only once.
         let test: Pin<Box<dyn Future<Output = ()>>> = Box::pin(test);

@@ -10,8 +10,8 @@ use x509_cert::der::Decode as _;
 use x509_cert::der::asn1::{SequenceOf, UintRef};
 use x509_cert::spki::SubjectPublicKeyInfoRef;
 
-/// Object identifier (OID) of RSA keys. The OIDs of the supported key types and curves are from RFC 8017, 5480 and
-/// 8410.
+/// ASN.1 object identifier (OID) that marks a key as an RSA key. This OID and the OIDs of the other supported key types
+/// and curves come from RFC 8017, RFC 5480 and RFC 8410.
 const RSA: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.2.840.113549.1.1.1");
 pub(super) const ELLIPTIC: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.2.840.10045.2.1");
 const ED25519: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.3.101.112");
@@ -21,7 +21,8 @@ pub(super) const P384: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.3.132.
 /// RSA key sizes that the `ring` crate accepts, in bits.
 const RSA_BITS: RangeInclusive<usize> = 2048..=8192;
 
-/// Checks that a `PUBLIC KEY` or `RSA PUBLIC KEY` block can verify signatures of `method`.
+/// Checks that the public key `key` can verify JWTs that were signed with `method`. `key` is a PEM block with the label
+/// `PUBLIC KEY` or `RSA PUBLIC KEY`.
 ///
 /// # Errors
 /// Returns a message that explains why `method` cannot use the key.
@@ -48,7 +49,8 @@ pub(super) fn check(method: Algorithm, key: &Pem) -> Result<(), String> {
     Ok(())
 }
 
-/// Checks the size of an RSA public key. `der` encodes the modulus and the exponent.
+/// Checks that an RSA public key has a supported number of bits. `der` is the DER encoding of the key's modulus and
+/// exponent.
 fn check_rsa_size(method: Algorithm, der: &[u8]) -> Result<(), String> {
     let numbers = SequenceOf::<UintRef<'_>, 2>::from_der(der);
     let numbers = numbers.map_err(|cause| cause.to_string())?;

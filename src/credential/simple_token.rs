@@ -7,14 +7,16 @@ use crate::state::TokenKey;
 use sha2::{Digest, Sha256};
 use std::fmt;
 
-/// Number of letters before the dot, as in etcd. Sixteen letters from an alphabet of 52 give 91 bits.
+/// Number of random letters in a simple token, which has the form `<letters>.<log index>`. etcd uses the same number.
+/// Sixteen letters from an alphabet of 52 give 91 bits of entropy.
 const PREFIX_LETTERS: usize = 16;
 
-/// The 52 letters that a token prefix may contain.
+/// The 52 letters from which the random part of a simple token is generated.
 const ALPHABET: &[u8; 52] = b"abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ";
 
-/// Largest multiple of 52, the size of the token alphabet, that fits in a byte. Random bytes at or above it are
-/// discarded to avoid modulo bias.
+/// Exclusive upper limit for the random bytes from which token letters are chosen. It is the largest multiple of 52,
+/// the number of letters, that fits in a byte. Bytes that reach the limit are discarded, because they would make some
+/// letters more likely than others.
 const UNBIASED_LIMIT: u8 = 208;
 
 /// The secret random part of a simple token. The `Debug` output is redacted.
@@ -22,7 +24,7 @@ const UNBIASED_LIMIT: u8 = 208;
 pub(crate) struct TokenPrefix(String);
 
 impl TokenPrefix {
-    /// Generates a prefix from the operating system's random number generator.
+    /// Generates the random letters of a new simple token, using the operating system's random number generator.
     pub(crate) fn generate() -> TokenPrefix {
         let mut letters = String::with_capacity(PREFIX_LETTERS);
         while letters.len() < PREFIX_LETTERS {
@@ -35,13 +37,14 @@ impl TokenPrefix {
         TokenPrefix(letters)
     }
 
-    /// Returns the SHA-256 hash of this secret token prefix. The raft log and the store hold only this hash, never the
-    /// prefix.
+    /// Returns the SHA-256 hash of the token prefix, which is the secret random part of a simple token. The raft log
+    /// and the store contain only the hash, never the prefix itself.
     pub(crate) fn hash(&self) -> [u8; 32] {
         hash(&self.0)
     }
 
-    /// Returns the complete token for a login that was applied at log index `index`.
+    /// Returns the simple token that the client receives: this prefix, a dot, and `index`. `index` is the raft log
+    /// index at which the login was applied.
     pub(crate) fn token(&self, index: u64) -> String {
         format!("{}.{index}", self.0)
     }
@@ -53,8 +56,9 @@ impl fmt::Debug for TokenPrefix {
     }
 }
 
-/// Parses a simple token into the id under which the server looks it up. Returns `None` unless the text has exactly one
-/// dot, followed by a decimal log index (as in etcd's `server/auth/simple_token.go`).
+/// Parses the text of a simple token, and returns the key under which the server stores that token. The text must
+/// contain exactly one dot, and the dot must be followed by a decimal log index. Otherwise, the function returns
+/// `None`. The format is that of etcd's `server/auth/simple_token.go`.
 pub(crate) fn parse(text: &str) -> Option<TokenKey> {
     let (prefix, index) = text.split_once('.')?;
     // `str::parse` alone would accept a sign. This check also rejects a second dot.

@@ -23,14 +23,14 @@ pub enum MessageFate {
     Sent,
     /// The message is dropped.
     Lost,
-    /// The message is sent after this delay, so later messages can overtake it.
+    /// The message is sent only after this delay. Messages that are sent in the meantime can overtake it.
     Late(Duration),
-    /// The message is sent immediately, and again after this delay.
+    /// The message is duplicated. One copy is sent immediately, and the other is sent after this delay.
     Twice(Duration),
 }
 
-/// Decides whether the next raft message from one member to another is sent, dropped, delayed or duplicated. Outside
-/// simulations, it is always sent.
+/// Decides whether the next raft message from member `_from` to member `_to` is sent, dropped, delayed or duplicated.
+/// This is the implementation for builds without the simulator, so it always decides to send the message.
 #[cfg(not(simulated))]
 #[inline(always)]
 pub(crate) const fn fate(_from: u64, _to: u64) -> MessageFate {
@@ -47,16 +47,17 @@ mod simulated {
     use super::MessageFate;
     use std::cell::RefCell;
 
-    /// Callback that decides whether a raft message is sent, dropped, delayed or duplicated, given the ids of its
-    /// sender and receiver. It is called once per message, on the simulation's thread.
+    /// Callback that decides whether a raft message is sent, dropped, delayed or duplicated. Its arguments are the
+    /// member ids of the message's sender and receiver. It is called once per message, on the simulation's thread.
     pub type MessageFateFn = Box<dyn FnMut(u64, u64) -> MessageFate>;
 
     thread_local! {
         static FATES: RefCell<Option<MessageFateFn>> = const { RefCell::new(None) };
     }
 
-    /// Sets the callback that decides, for the simulation on this thread, whether each raft message is sent, dropped,
-    /// delayed or duplicated. With `None`, every message is sent.
+    /// Installs a callback that decides whether each raft message is sent, dropped, delayed or duplicated. The callback
+    /// applies to the simulation that runs on the current thread. Passing `None` removes the callback, so that every
+    /// message is sent normally.
     pub fn decide(fates: Option<MessageFateFn>) {
         FATES.set(fates);
     }

@@ -9,60 +9,72 @@ use super::MessageFate;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};
 
-/// Summary of a raft message for the simulator's message trace, without the contents of its log entries.
+/// Summary of a raft message, which the simulator records in its trace of messages. The summary omits the contents of
+/// the log entries that the message carries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct MessageInfo {
     /// Raft id of the sender.
     pub from: u64,
-    /// Raft id of the receiver.
+    /// Raft id of the member that the message is sent to.
     pub to: u64,
-    /// Message type, named as in etcd's raft without the `Msg` prefix, such as `app` or `heartbeat-resp`. The name of a
-    /// rejection ends in `-reject`.
+    /// Type of the raft message, such as `app` or `heartbeat-resp`. The names follow etcd's raft library, without the
+    /// `Msg` prefix. If the message is a rejection, the name ends in `-reject`.
     pub kind: &'static str,
     /// The sender's term.
     pub term: u64,
-    /// Log index that the message refers to. In an append, it is the index before the first entry. In a response, it is
-    /// the last acknowledged index. In a vote request, it is the candidate's last index, and in a snapshot message, the
-    /// snapshot's index.
+    /// Log index that the raft message refers to. Its meaning depends on the type of the message:
+    ///
+    /// - In an append, it is the index just before the first entry of the message.
+    /// - In a response, it is the last index that the sender acknowledges.
+    /// - In a vote request, it is the last index in the candidate's log.
+    /// - In a snapshot message, it is the index of the snapshot.
     pub index: u64,
-    /// Number of entries in the message.
+    /// Number of log entries in the raft message.
     pub entries: u64,
-    /// The sender's commit index, if the message carries one.
+    /// The sender's commit index. It is meaningful only for the message types that carry a commit index.
     pub commit: u64,
 }
 
-/// Identifies a raft message that is sent as a separate RPC instead of on the long-lived stream to a peer.
+/// Identifies an RPC that carries a single raft message to a peer. Most raft messages do not get an RPC of their own,
+/// but travel on a long-lived stream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum PeerRpcId {
-    /// A batch of proposals forwarded to the leader, identified by the request id of its first entry.
+    /// An RPC that forwards a batch of proposals to the leader. The field is the request id of the first proposal in
+    /// the batch.
     Proposal(u64),
-    /// A snapshot, identified by its id.
+    /// An RPC that transfers a raft snapshot. The field is the id of the snapshot.
     Snapshot(u64),
 }
 
-/// Observes the raft messages of one simulation, on the simulation's thread. An implementation must not block or use
-/// the random number generator.
+/// Observer that is notified when a raft message is sent or received in a simulation. Its methods are called on the
+/// simulation's thread. They must not block, and they must not use the random number generator.
 pub trait MessageObserver {
-    /// Called when a member sends a message, before the message reaches a connection. `fate` is the injected fault, if
-    /// any. Returns the id that identifies the message from then on.
+    /// Called when a member sends a raft message, before the message is written to a connection. `fate` says whether
+    /// the simulator lets the message through, or drops, delays or duplicates it. Returns an id for the message, by
+    /// which later calls refer to it.
     fn sent(&mut self, info: MessageInfo, fate: MessageFate) -> u64;
 
-    /// Called when the receiver gets the message with this id. Called twice for a duplicated message.
+    /// Called when the raft message with the id `number` arrives at its receiver. If the message was duplicated, the
+    /// method is called once for each copy.
     fn arrived(&mut self, number: u64);
 }
 
-/// The simulation's current observer of raft messages, and the ids of the messages that are in flight.
+/// Tracks the raft messages of one simulation. It holds the observer to which the messages are reported, and the ids of
+/// the messages that are in flight.
 #[cfg_attr(
     not(simulated),
     allow(dead_code, reason = "only simulation builds have a message observer")
 )]
 struct MessageTracker {
     observer: Box<dyn MessageObserver>,
-    /// Ids of the messages in flight on each stream, in arrival order.
+    /// Ids of the raft messages that are in flight, with one queue for each stream between two members. Each queue
+    /// lists the ids in the order in which the messages will arrive.
     streams: Vec<VecDeque<u64>>,
-    /// Position in `streams` of the latest stream for each combination of sender id, receiver id and connection number.
+    /// Index into `streams` of the newest stream between two members. The key consists of the sender's id, the
+    /// receiver's id, and a number that distinguishes the connections between those two members.
     latest_streams: BTreeMap<(u64, u64, u8), usize>,
-    /// Message ids of the RPCs in flight, by receiver and RPC.
+    /// Ids of the raft messages that are in flight as separate RPCs. The key is the member id of the receiver and the
+    /// id of the RPC.
     rpcs: BTreeMap<(u64, PeerRpcId), u64>,
 }
 
@@ -71,7 +83,8 @@ thread_local! {
     static TRACKER: RefCell<Option<MessageTracker>> = const { RefCell::new(None) };
 }
 
-/// Sets the message observer for the simulation on this thread. `None` removes it.
+/// Installs an observer that is notified of every raft message in the simulation that runs on the current thread.
+/// Passing `None` removes the observer.
 #[cfg(simulated)]
 pub fn watch(observer: Option<Box<dyn MessageObserver>>) {
     TRACKER.set(observer.map(|observer| MessageTracker {
@@ -93,18 +106,20 @@ fn with_tracker<T>(_look: impl FnOnce(&mut MessageTracker) -> T) -> Option<T> {
     None
 }
 
-/// Id that the simulator's observer assigned to a raft message; `None` if there is no observer.
+/// Id that the simulator's message observer assigned to a raft message. The inner value is `None` if no observer is
+/// installed.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ObservedMessageId(Option<u64>);
 
-/// Reports an outgoing raft message to the simulator's observer, along with whether it is sent, dropped, delayed or
-/// duplicated (`fate`). Returns the message's id.
+/// Reports to the simulator's message observer that a member is sending a raft message. `fate` says whether the message
+/// is sent normally, dropped, delayed or duplicated. Returns the id that the observer has assigned to the message.
 pub(crate) fn sent(fate: MessageFate, info: impl FnOnce() -> MessageInfo) -> ObservedMessageId {
     ObservedMessageId(with_tracker(|tracker| tracker.observer.sent(info(), fate)))
 }
 
 impl ObservedMessageId {
-    /// Records that the message is sent to member `to` as a separate RPC.
+    /// Records that this raft message is sent to member `to` in an RPC of its own, identified by `call`, rather than on
+    /// a stream.
     pub(crate) fn sent_as_rpc(self, to: u64, call: PeerRpcId) {
         if let Some(number) = self.0 {
             with_tracker(|tracker| tracker.rpcs.insert((to, call), number));
@@ -113,7 +128,7 @@ impl ObservedMessageId {
 }
 
 impl PeerRpcId {
-    /// Reports to the simulator's observer that member `to` has received this RPC completely.
+    /// Reports to the simulator's message observer that member `to` has received the whole of this RPC.
     pub(crate) fn arrived(self, to: u64) {
         with_tracker(|tracker| {
             if let Some(number) = tracker.rpcs.remove(&(to, self)) {
@@ -123,13 +138,15 @@ impl PeerRpcId {
     }
 }
 
-/// Tracks, for the simulator, the ids of the raft messages on one stream to a peer. The stream delivers them in order
-/// and without gaps.
+/// Handle with which the simulator tracks the raft messages on one stream between two members. It records the ids of
+/// the messages in the order in which they are sent. That is enough to identify each message on arrival, because a
+/// stream neither reorders nor skips messages.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct ObservedStream(Option<usize>);
 
 impl ObservedStream {
-    /// Registers a new raft message stream between two members, and returns the tracking handle for the sender.
+    /// Registers a new stream of raft messages from member `from` to member `to`. Returns a handle with which the
+    /// sender records each message that it sends on the stream.
     pub(crate) fn open(from: u64, to: u64, connection: u8) -> ObservedStream {
         ObservedStream(with_tracker(|tracker| {
             tracker.streams.push(VecDeque::new());
@@ -141,9 +158,11 @@ impl ObservedStream {
         }))
     }
 
-    /// Returns the receiver's tracking handle for the latest stream from `from` to `to`. The latest stream is the right
-    /// one, because a sender opens its streams one at a time and uses a stream only after the receiver has responded on
-    /// it.
+    /// Returns a handle for the newest raft message stream from member `from` to member `to`. The receiving member
+    /// calls this function to identify the stream on which messages have arrived.
+    ///
+    /// The newest stream is always the correct one. A sender opens only one stream at a time, and it sends messages on
+    /// a stream only after the receiver has responded on that stream.
     pub(crate) fn newest(from: u64, to: u64, connection: u8) -> ObservedStream {
         ObservedStream(
             with_tracker(|tracker| tracker.latest_streams.get(&(from, to, connection)).copied())
@@ -151,15 +170,16 @@ impl ObservedStream {
         )
     }
 
-    /// Records that the message with this id is the next one sent on the stream.
+    /// Records that the raft message `id` is the next message that is sent on this stream.
     pub(crate) fn put(self, id: ObservedMessageId) {
         if let (Some(stream), Some(number)) = (self.0, id.0) {
             with_tracker(|tracker| tracker.streams[stream].push_back(number));
         }
     }
 
-    /// Removes the ids of the next `messages` raft messages from the stream. If the receiving member accepted the
-    /// messages (`arrived`), their arrival is reported to the simulator's observer.
+    /// Records that the receiving member has read the next `messages` raft messages from this stream, and stops
+    /// tracking them. `arrived` is true if the member accepted the messages. In that case, their arrival is reported to
+    /// the simulator's message observer.
     pub(crate) fn take(self, messages: usize, arrived: bool) {
         let Some(stream) = self.0 else { return };
         with_tracker(|tracker| {

@@ -6,7 +6,7 @@ use crate::platform::Clock;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Names of the gRPC status codes as Go spells them, indexed by code.
+/// Names of the gRPC status codes, spelled as in Go's gRPC library. The array is indexed by the numeric status code.
 pub(crate) const CODES: [&str; 17] = [
     "OK",
     "Canceled",
@@ -34,16 +34,17 @@ const DEADLINE_EXCEEDED: usize = 4;
 /// Streaming type of a gRPC method.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum RpcKind {
-    /// One request and one response.
+    /// A method that takes one request and returns one response.
     Unary,
-    /// One request and a stream of responses.
+    /// A method that takes one request and returns a stream of responses.
     ServerStream,
-    /// Streams in both directions.
+    /// A method that takes a stream of requests and returns a stream of responses.
     BidiStream,
 }
 
 impl RpcKind {
-    /// Returns the value of the `grpc_type` label.
+    /// Returns the name of this streaming type, such as `unary`. The name is the value of the `grpc_type` label in the
+    /// metrics.
     pub(crate) fn name(self) -> &'static str {
         match self {
             RpcKind::Unary => "unary",
@@ -120,12 +121,13 @@ pub(crate) const METHODS: [(&str, &str, RpcKind); 51] = [
     (HEALTH, "Watch", ServerStream),
 ];
 
-/// A gRPC method, as an index into [`METHODS`].
+/// Identifies a gRPC method by its index in [`METHODS`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct RpcMethod(usize);
 
 impl RpcMethod {
-    /// Looks up a method by name. Use it in constants, so that a method missing from [`METHODS`] is a compile error.
+    /// Looks up a gRPC method by its service name and method name. Call this function when defining a constant. A
+    /// method that is missing from [`METHODS`] then causes a compile error instead of a panic at run time.
     ///
     /// # Panics
     /// Panics if [`METHODS`] does not contain the method.
@@ -151,20 +153,21 @@ const fn const_str_eq(one: &str, other: &str) -> bool {
     index == one.len() && index == other.len()
 }
 
-/// Metrics of all gRPC calls from one member's clients.
+/// Metrics of all gRPC calls that clients make to this member.
 #[derive(Debug)]
 pub(crate) struct RpcMetrics {
     clock: Clock,
-    /// Counters for each entry of [`METHODS`].
+    /// Call counters, with one item for each gRPC method in [`METHODS`].
     counts: Box<[RpcCounts]>,
-    /// Latency histogram for each entry of [`METHODS`]; `None` if call timing is disabled.
+    /// One histogram of call durations for each gRPC method in [`METHODS`]. It is `None` if the server is configured
+    /// not to measure call durations.
     latencies: Option<Box<[Histogram]>>,
 }
 
 #[derive(Debug, Default)]
 struct RpcCounts {
     started: Counter,
-    /// Finished calls, indexed by status code.
+    /// Number of finished calls for each gRPC status code. The array is indexed by the numeric code.
     handled: [Counter; CODES.len()],
 }
 
@@ -178,7 +181,8 @@ impl RpcMetrics {
         }
     }
 
-    /// Counts the start of a call and returns a guard that records its end. `limit` is the client's timeout.
+    /// Counts the start of a gRPC call, and returns a guard that records the end of the call. `limit` is the timeout
+    /// that the client set for the call, if any.
     pub(crate) fn begin(
         self: &Arc<Self>,
         method: RpcMethod,
@@ -194,25 +198,28 @@ impl RpcMetrics {
         }
     }
 
-    /// Returns the number of started calls for each entry of [`METHODS`].
+    /// Returns the number of calls that have started, with one count for each gRPC method in [`METHODS`].
     pub(crate) fn started(&self) -> impl Iterator<Item = u64> {
         self.counts.iter().map(|counts| counts.started.get())
     }
 
-    /// Returns the number of finished calls by status code, for each entry of [`METHODS`].
+    /// Returns the numbers of finished gRPC calls. The iterator yields one array for each method in [`METHODS`], and
+    /// each array is indexed by gRPC status code.
     pub(crate) fn handled(&self) -> impl Iterator<Item = [u64; CODES.len()]> {
         let counts = self.counts.iter();
         counts.map(|counts| std::array::from_fn(|code| counts.handled[code].get()))
     }
 
-    /// Returns the latency histogram for each entry of [`METHODS`]. The iterator is empty if call timing is disabled.
+    /// Returns one histogram of call durations for each gRPC method in [`METHODS`]. The iterator is empty if the server
+    /// is configured not to measure call durations.
     pub(crate) fn latencies(&self) -> impl Iterator<Item = &Histogram> {
         self.latencies.iter().flatten()
     }
 }
 
-/// Guard that records the end of a gRPC call in the metrics. If it is dropped before the call ends, the call is
-/// recorded as cancelled or timed out.
+/// Guard that records the end of a gRPC call in the metrics. If the guard is dropped before a status code has been
+/// recorded, the call is counted as cancelled. If the client's timeout has passed by then, the call is counted as timed
+/// out instead.
 pub(crate) struct RpcMetricsGuard {
     calls: Arc<RpcMetrics>,
     method: RpcMethod,

@@ -6,13 +6,14 @@ use std::sync::atomic::{AtomicBool, Ordering};
 /// Results of all health checks since the member started.
 #[derive(Debug, Default)]
 pub(crate) struct HealthCheckMetrics {
-    /// Results for `/health`.
+    /// Results of the requests to the `/health` endpoint.
     pub(crate) all: HealthCheckResults,
-    /// Results of the individual checks, indexed by endpoint (`/livez` or `/readyz`) and then by check.
+    /// Results of the individual health checks. The outer index selects the endpoint, which is `/livez` or `/readyz`.
+    /// The inner index selects one of the checks.
     pub(crate) probes: [[HealthCheckResults; 4]; 2],
 }
 
-/// Success and failure counts of one health check, and its latest result.
+/// Results of one health check: how often it has passed, how often it has failed, and whether it passed the last time.
 #[derive(Debug, Default)]
 pub(crate) struct HealthCheckResults {
     pub(crate) successes: Counter,
@@ -31,7 +32,7 @@ impl HealthCheckResults {
         self.was_healthy.store(is_healthy, Ordering::Relaxed);
     }
 
-    /// Returns the latest result, or `None` if the check has never run.
+    /// Returns whether the health check passed the last time that it ran, or `None` if it has never run.
     pub(crate) fn last(&self) -> Option<bool> {
         let has_run = self.successes.get() + self.failures.get() > 0;
         has_run.then(|| self.was_healthy.load(Ordering::Relaxed))

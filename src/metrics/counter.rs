@@ -10,7 +10,7 @@ impl Counter {
         self.0.fetch_add(amount, Ordering::Relaxed);
     }
 
-    /// Raises the counter to `value` if it is lower.
+    /// Sets the counter to `value`, unless the counter is already higher.
     pub(crate) fn raise_to(&self, value: u64) {
         self.0.fetch_max(value, Ordering::Relaxed);
     }

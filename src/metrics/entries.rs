@@ -10,21 +10,21 @@ pub(crate) struct OperationMetrics {
     pub(crate) ranges: Counter,
     pub(crate) puts: Counter,
     pub(crate) deletions: Counter,
-    /// Transactions that executed more than one operation.
+    /// Number of transactions that executed more than one operation.
     pub(crate) transactions: Counter,
     pub(crate) leases_granted: Counter,
-    /// Revoked leases, including expired ones.
+    /// Number of leases that were revoked. Leases that expired are counted too.
     pub(crate) leases_revoked: Counter,
-    /// Lease renewals that this member proposed.
+    /// Number of lease renewals that this member proposed.
     pub(crate) leases_renewed: Counter,
-    /// Number of expired leases that this member revoked while it was the leader.
+    /// Number of leases that this member revoked because they had expired. Only the leader revokes expired leases.
     pub(crate) leases_expired: Counter,
     pub(crate) v2: V2Counts,
 }
 
 impl OperationMetrics {
-    /// Updates the operation counters for an applied log entry. `is_own` returns whether this member proposed the
-    /// entry.
+    /// Updates the counters of key and lease operations after a log entry has been applied. The closure `is_own`
+    /// returns true if this member proposed the entry.
     pub(crate) fn applied(&self, op: &Op, applied: &AppliedEntry, is_own: impl FnOnce() -> bool) {
         if let Op::V2(command) = op {
             return self.v2.applied(&command.op, applied);
@@ -49,8 +49,8 @@ impl OperationMetrics {
         }
     }
 
-    /// Adds the operations of an executed transaction to the counters. The transaction either was applied from the raft
-    /// log, or was read-only and served locally.
+    /// Adds the operations of one executed transaction to the counters. The method is called for two kinds of
+    /// transaction: those that were applied from the raft log, and read-only ones that this member served locally.
     pub(crate) fn transaction(&self, txn: &TxnResponse) {
         let mut operations = TxnOpCounts::default();
         operations.count(txn);

@@ -3,16 +3,17 @@
 use super::Counter;
 use std::time::Duration;
 
-/// Histogram bucket bounds for write-ahead log (WAL) syncs and store commits: 1 ms to 8 s.
+/// Bucket bounds of the histograms of disk latency, which measure syncs of the write-ahead log (WAL) and commits of the
+/// store. They range from 1 ms to 8 s.
 pub(super) const DISK: [Duration; 14] = doubling(1_000_000);
 
-/// Bucket bounds for round trips to a peer: 0.1 ms to 3 s.
+/// Bucket bounds of the histogram of round-trip times to a peer. They range from 0.1 ms to 3 s.
 pub(super) const ROUND_TRIP: [Duration; 16] = doubling(100_000);
 
-/// Bucket bounds for receiving a snapshot: 0.1 s to 51 s.
+/// Bucket bounds of the histogram of the time that it takes to receive a raft snapshot. They range from 0.1 s to 51 s.
 pub(super) const SNAPSHOT: [Duration; 10] = doubling(100_000_000);
 
-/// Bucket bounds for gRPC calls: 5 ms to 10 s.
+/// Bucket bounds of the histogram of gRPC call durations. They range from 5 ms to 10 s.
 pub(super) const CALL: [Duration; 11] = [
     Duration::from_millis(5),
     Duration::from_millis(10),
@@ -41,7 +42,8 @@ const fn doubling<const N: usize>(first_nanos: u64) -> [Duration; N] {
 pub(crate) struct Histogram {
     /// Inclusive upper bounds of the buckets, in ascending order.
     bounds: &'static [Duration],
-    /// Number of samples in each bucket: one count per bound, plus one for samples above the last bound.
+    /// Number of samples in each bucket. There is one count for each bucket bound, and one extra count for the samples
+    /// that exceed the highest bound.
     counts: Box<[Counter]>,
     sum_nanos: Counter,
 }
@@ -64,7 +66,8 @@ impl Histogram {
         self.sum_nanos.add(nanos);
     }
 
-    /// Returns each bucket's upper bound with the number of samples that do not exceed it.
+    /// Returns the cumulative counts of the histogram. Each item holds the upper bound of one bucket, and the number of
+    /// samples that are less than or equal to that bound.
     pub(super) fn cumulative(&self) -> impl Iterator<Item = (Duration, u64)> {
         let counts = self.bounds.iter().zip(&self.counts);
         counts.scan(0, |sum, (bound, count)| {

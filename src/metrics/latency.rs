@@ -4,12 +4,13 @@ use super::Counter;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-/// Running latency statistics. All values are stored in microseconds.
+/// Latency statistics, such as the mean and the maximum, which are updated with each new sample. All durations are
+/// stored in microseconds.
 #[derive(Debug)]
 pub(crate) struct LatencyStats {
     count: Counter,
     sum: Counter,
-    /// Sum of the squared samples.
+    /// Sum of the squares of all latency samples. It is used to compute the standard deviation.
     squares: Counter,
     last: AtomicU64,
     min: AtomicU64,
@@ -46,7 +47,8 @@ impl LatencyStats {
         self.count.get()
     }
 
-    /// Returns the statistics in milliseconds, with etcd's field names. All values are 0 until the first sample.
+    /// Returns the latency statistics as pairs of name and value. The names are the field names that etcd uses, such as
+    /// `average`, and the values are in milliseconds. All values are 0 until the first sample is recorded.
     pub(crate) fn named_values(&self) -> [(&'static str, f64); 5] {
         let count = self.count.get().max(1) as f64;
         let average = self.sum.get() as f64 / count;

@@ -8,11 +8,11 @@ use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 
 #[derive(Debug)]
 pub(crate) struct MemberMetrics {
-    /// Time to make new entries durable in the write-ahead log (WAL).
+    /// Histogram of the time that it takes to write new log entries to the write-ahead log (WAL) and sync them.
     pub(crate) journal_syncs: Histogram,
-    /// Duration of store transactions.
+    /// Histogram of the durations of store transactions.
     pub(crate) store_commits: Histogram,
-    /// Time to receive a snapshot.
+    /// Histogram of the time that it takes to receive a raft snapshot.
     pub(crate) snapshots: Histogram,
     /// Number of leader changes that this member has seen.
     pub(crate) leader_changes: Counter,
@@ -21,7 +21,7 @@ pub(crate) struct MemberMetrics {
     /// Raft's commit index.
     pub(crate) committed: Counter,
     pub(crate) proposals: ProposalMetrics,
-    /// Number of entry batches that were slow to apply.
+    /// Number of batches of log entries that took longer than 100 ms to apply.
     pub(crate) slow_applies: Counter,
     /// Number of ReadIndex requests that were retried after a timeout.
     pub(crate) slow_reads: Counter,
@@ -30,7 +30,7 @@ pub(crate) struct MemberMetrics {
     /// Number of heartbeats dropped because the send queue to a follower was full.
     pub(crate) lost_heartbeats: Counter,
     pub(crate) entries: OperationMetrics,
-    /// Number of events sent to watches.
+    /// Number of watch events that were sent to clients.
     pub(crate) events: Counter,
     pub(crate) peers: PeerMetricsRegistry,
 }
@@ -56,7 +56,7 @@ impl Default for MemberMetrics {
     }
 }
 
-/// Counters of the proposals made through this member.
+/// Counts of the pending and the failed raft proposals that originate on this member.
 #[derive(Debug, Default)]
 pub(crate) struct ProposalMetrics {
     pending: AtomicU64,
@@ -84,8 +84,8 @@ impl ProposalMetrics {
     }
 }
 
-/// Guard that keeps a proposal in the pending-proposals metric. If it is dropped before the proposal has a result, the
-/// caller has given up, and the failed-proposals metric is incremented.
+/// Guard that counts one proposal as pending in the metrics until the guard is dropped. If the guard is dropped before
+/// the proposal has a result, the proposal is also counted as failed, because its caller has stopped waiting.
 pub(crate) struct PendingProposalGuard<'m> {
     proposals: &'m ProposalMetrics,
     is_answered: bool,

@@ -6,10 +6,11 @@ use prometheus::TextEncoder;
 use prometheus::proto::{self, LabelPair, Metric, MetricFamily, MetricType};
 use std::time::Duration;
 
-/// Label pairs that distinguish the series of one metric.
+/// The Prometheus labels of one time series, as pairs of name and value. They distinguish the series from the other
+/// series of the same metric.
 pub(crate) type MetricLabels = Vec<LabelPair>;
 
-/// Builds a label set. The pairs must be sorted by name.
+/// Builds the labels of a Prometheus series from pairs of name and value. The pairs must be sorted by name.
 pub(crate) fn labels<const N: usize>(pairs: [(&str, &str); N]) -> MetricLabels {
     let pairs = pairs.into_iter().map(|(name, value)| {
         let mut pair = LabelPair::default();
@@ -20,24 +21,26 @@ pub(crate) fn labels<const N: usize>(pairs: [(&str, &str); N]) -> MetricLabels {
     pairs.collect()
 }
 
-/// The Prometheus metrics that are returned for one request to `/metrics`.
+/// The set of Prometheus metrics that makes up one response to `/metrics`.
 #[derive(Default)]
 pub(crate) struct MetricsPage(Vec<MetricFamily>);
 
 impl MetricsPage {
-    /// Adds a counter, which only increases until the member restarts.
+    /// Adds a counter metric that has a single value and no labels. The value of a counter never decreases, except when
+    /// the member restarts.
     pub(crate) fn counter(&mut self, name: &str, help: &str, value: u64) {
         self.counters(name, help, [(MetricLabels::new(), value)]);
     }
 
-    /// Adds a counter that measures time, in seconds.
+    /// Adds a counter metric whose value is a duration. The duration is exported in seconds.
     #[cfg(not(simulated))]
     pub(crate) fn time(&mut self, name: &str, help: &str, value: Duration) {
         let metric = counter_metric(MetricLabels::new(), seconds(value));
         self.add(name, help, MetricType::COUNTER, vec![metric]);
     }
 
-    /// Adds a counter with one series per label set.
+    /// Adds a counter metric called `name`. Each item of `values` becomes one series of the metric, with the item's
+    /// labels.
     pub(crate) fn counters(
         &mut self,
         name: &str,
@@ -49,12 +52,13 @@ impl MetricsPage {
         self.add(name, help, MetricType::COUNTER, metrics.collect());
     }
 
-    /// Adds a gauge.
+    /// Adds a gauge metric that has a single value and no labels.
     pub(crate) fn gauge(&mut self, name: &str, help: &str, value: f64) {
         self.gauges(name, help, [(MetricLabels::new(), value)]);
     }
 
-    /// Adds a gauge with one series per label set.
+    /// Adds a gauge metric called `name`. Each item of `values` becomes one series of the metric, with the item's
+    /// labels.
     pub(crate) fn gauges(
         &mut self,
         name: &str,
@@ -71,7 +75,8 @@ impl MetricsPage {
         self.add(name, help, MetricType::GAUGE, metrics.collect());
     }
 
-    /// Adds a latency histogram with one series per label set.
+    /// Adds a histogram metric called `name`. Each item of `histograms` becomes one series of the metric, with the
+    /// item's labels.
     pub(crate) fn histograms<'h>(
         &mut self,
         name: &str,
@@ -99,7 +104,7 @@ impl MetricsPage {
         self.0.push(family);
     }
 
-    /// Renders all metrics, sorted by name.
+    /// Renders all metrics in the Prometheus text format, sorted by metric name.
     pub(crate) fn text(mut self) -> String {
         self.0
             .sort_unstable_by(|one, other| one.name().cmp(other.name()));
@@ -134,8 +139,8 @@ fn encode_histogram(histogram: &Histogram) -> proto::Histogram {
     encoded
 }
 
-/// Converts `time` to seconds. A single division is used because it gives the nearest float, such as 3.2768 instead of
-/// 3.2767999999999997.
+/// Converts `time` to seconds. The function divides the nanoseconds by 10^9 in a single step, because that gives the
+/// float nearest to the exact value. For example, it returns 3.2768 rather than 3.2767999999999997.
 fn seconds(time: Duration) -> f64 {
     time.as_nanos() as f64 / 1e9
 }

@@ -10,19 +10,21 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 /// Metrics of the traffic with one peer.
 #[derive(Debug)]
 pub(crate) struct PeerMetrics {
-    /// Bytes of raft messages and snapshots sent to the peer.
+    /// Total size in bytes of the raft messages and snapshots that were sent to the peer.
     pub(crate) sent: Counter,
-    /// Bytes of raft messages and snapshots received from the peer.
+    /// Total size in bytes of the raft messages and snapshots that were received from the peer.
     pub(crate) received: Counter,
-    /// Number of messages dropped before they reached the network.
+    /// Number of raft messages for the peer that were dropped before they reached the network.
     pub(crate) lost: Counter,
-    /// Round-trip times from a heartbeat to its response.
+    /// Histogram of the time between sending a heartbeat to the peer and receiving the peer's response.
     pub(crate) round_trips: Histogram,
-    /// Statistics of the heartbeat round-trip times, for the v2 API.
+    /// Statistics of the round-trip time of heartbeats to the peer. The v2 API reports them.
     pub(crate) latency: LatencyStats,
-    /// Number of raft append messages sent to the peer, including those without entries.
+    /// Number of raft append messages that were sent to the peer. Append messages that contain no entries are counted
+    /// too.
     pub(crate) appends_sent: Counter,
-    /// Number of raft append messages received from the peer, including those without entries.
+    /// Number of raft append messages that were received from the peer. Append messages that contain no entries are
+    /// counted too.
     pub(crate) appends_received: Counter,
     is_connected: AtomicBool,
 }
@@ -41,19 +43,19 @@ impl PeerMetrics {
         }
     }
 
-    /// Records whether a stream to the peer is open.
+    /// Records whether this member currently has an open stream for sending raft messages to the peer.
     pub(crate) fn set_connected(&self, is_connected: bool) {
         self.is_connected.store(is_connected, Ordering::Relaxed);
     }
 
-    /// Whether a stream to the peer is open.
+    /// Whether this member currently has an open stream for sending raft messages to the peer.
     pub(crate) fn is_connected(&self) -> bool {
         self.is_connected.load(Ordering::Relaxed)
     }
 }
 
-/// Metrics of every peer that this member sends raft messages to, by member id. Callers look a peer up once and keep
-/// the `Arc`.
+/// Registry of the metrics of each peer that this member sends raft messages to, keyed by member id. Code that updates
+/// a peer's metrics looks them up once and then keeps the returned `Arc`.
 #[derive(Debug, Default)]
 pub(crate) struct PeerMetricsRegistry(Mutex<BTreeMap<u64, Arc<PeerMetrics>>>);
 
@@ -65,8 +67,8 @@ impl PeerMetricsRegistry {
         Arc::clone(peer.or_insert_with(|| Arc::new(PeerMetrics::new())))
     }
 
-    /// Returns the metrics of peer `id` if it is registered. It never registers the peer, so that unknown senders
-    /// cannot create new metric series.
+    /// Returns the metrics of peer `id`, or `None` if that peer is not registered. This method never registers a peer.
+    /// Otherwise, any unknown sender could create new metric series.
     pub(crate) fn get(&self, id: u64) -> Option<Arc<PeerMetrics>> {
         self.peers().get(&id).cloned()
     }

@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 #[derive(Debug, Default)]
 pub(crate) struct V2Counts {
     pub(crate) reads: OutcomeCounts,
-    /// Success and failure counts for each kind of write, in the order of `CHANGES`.
+    /// Success and failure counts for each kind of v2 write. The array has the same order as `CHANGES`.
     changes: [OutcomeCounts; 6],
     expired: Counter,
     watches: AtomicU64,
@@ -31,7 +31,8 @@ impl OutcomeCounts {
     }
 }
 
-/// Kinds of v2 writes, each with the prefix that etcd uses in the names of its counters.
+/// The kinds of write in the v2 API. Each kind is paired with the name prefix of its counters in etcd's statistics. For
+/// example, the prefix `sets` gives the counters `setsSuccess` and `setsFail`.
 const CHANGES: [(V2EventAction, &str); 6] = [
     (V2EventAction::Set, "sets"),
     (V2EventAction::Delete, "delete"),
@@ -42,7 +43,7 @@ const CHANGES: [(V2EventAction, &str); 6] = [
 ];
 
 impl V2Counts {
-    /// Updates the v2 operation counters for an applied log entry.
+    /// Updates the counters of v2 API operations after a log entry has been applied.
     pub(super) fn applied(&self, op: &Op, applied: &AppliedEntry) {
         match (op, &applied.result) {
             (Op::Write(write), Ok(ApplyResponse::V2(result))) => {
@@ -66,7 +67,7 @@ impl V2Counts {
         }
     }
 
-    /// Counts a newly opened watch.
+    /// Increments the number of open v2 watches.
     pub(crate) fn watch_opened(&self) {
         self.watches.fetch_add(1, Ordering::Relaxed);
     }
@@ -76,7 +77,8 @@ impl V2Counts {
         self.watches.fetch_sub(1, Ordering::Relaxed);
     }
 
-    /// Returns all counters with etcd's field names.
+    /// Returns all counters of v2 operations as pairs of name and value. The names are the ones that etcd uses, such as
+    /// `setsSuccess`.
     pub(crate) fn named_values(&self) -> Vec<(String, u64)> {
         let names = CHANGES.iter().map(|(_, name)| *name);
         let all = names.zip(&self.changes).chain([("gets", &self.reads)]);

@@ -23,45 +23,49 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;
 
-/// Time above which applying a batch of log entries is recorded as slow. The value is the default of etcd's
-/// `--warning-apply-duration`, although etcd measures single entries.
+/// Threshold for the slow-apply metric. A batch of log entries counts as slow if applying it takes longer than this.
+/// The value is the default of etcd's `--warning-apply-duration`, although etcd times each entry rather than each
+/// batch.
 const SLOW_APPLY: Duration = Duration::from_millis(100);
 
-/// Base limit on the number of old log entries that are truncated after a batch is applied. The limit grows by two for
-/// each entry in the batch. Removing thousands at once would delay the next request.
+/// Limits how many old entries are removed from the raft log after one batch of entries has been applied. The limit is
+/// this number plus twice the number of entries in the batch. The limit exists because removing thousands of entries at
+/// once would delay the next request.
 const TRUNCATION_STEP: u64 = 250;
 
-/// Results of applying a batch of log entries or installing a raft snapshot. They take effect when the event loop
-/// publishes the new state to readers.
+/// Results of applying a batch of log entries, or of installing a raft snapshot. The event loop acts on these results
+/// when it makes the new state visible to readers.
 #[derive(Default)]
 pub(super) struct ApplyResults {
-    /// Whether an entry was applied or a snapshot was installed.
+    /// Whether the member has applied at least one log entry or has installed a raft snapshot.
     pub(super) applied: bool,
-    /// Whether the state machine rejected every applied entry. Only a bug that is deliberately planted for the
-    /// simulator reads this field.
+    /// Whether the state machine rejected every entry in the applied batch. The field exists only for a deliberately
+    /// planted bug that the simulator can switch on.
     planted_all_rejected: bool,
-    /// Whether the first entry of a new term was applied.
+    /// Whether the applied log entries include the first entry of a new raft term.
     pub(super) term_began: bool,
-    /// Whether a snapshot was installed.
+    /// Whether a raft snapshot was installed.
     pub(super) installed: bool,
-    /// Effects of each applied entry, for watches.
+    /// The changes that each applied log entry made. They are used to notify watches.
     pub(super) effects: Vec<AppliedEntryEffects>,
-    /// New record of each changed lease, by id; `None` for a deleted lease.
+    /// The leases that the applied entries changed. Each item holds a lease id and the lease's new record. The record
+    /// is `None` if the lease was deleted.
     pub(super) leases: Vec<(i64, Option<LeaseRecord>)>,
-    /// Accepted membership changes that must be passed to raft.
+    /// Membership changes that the state machine has accepted. The event loop must pass them on to raft.
     pub(super) conf_changes: Vec<ConfChangeV2>,
-    /// Whether a log entry that changes the voters or learners was applied, even if the state machine rejected the
-    /// change.
+    /// Whether the applied entries include a membership change, that is, a change to the set of voters or learners. The
+    /// field is true even if the state machine rejected that change.
     pub(super) members_decided: bool,
-    /// Whether any member record has changed.
+    /// Whether the stored record of any cluster member has changed.
     pub(super) members_changed: bool,
-    /// Reply channel and outcome for each waiting proposal.
+    /// Outcomes of the applied proposals that callers on this member are waiting for. Each outcome is paired with the
+    /// channel on which it must be sent to its caller.
     pub(super) answers: Vec<(oneshot::Sender<ProposalReply>, ProposalOutcome)>,
 }
 
 impl ApplyResults {
-    /// Returns results that make the event loop publish a fresh read view although the state is unchanged. This
-    /// releases the old data that the previous read view kept alive.
+    /// Returns an `ApplyResults` that makes the event loop give readers a new snapshot of the state, even though no
+    /// entry was applied. Replacing the previous snapshot frees the old data that only that snapshot still referred to.
     pub(super) fn republish() -> ApplyResults {
         ApplyResults {
             applied: true,
@@ -70,13 +74,14 @@ impl ApplyResults {
     }
 }
 
-/// Owns the replicated state and the storage that committed entries are applied to.
+/// Applies committed raft log entries. It owns the in-memory replicated state and the on-disk store, which the entries
+/// modify.
 pub(super) struct Applier {
     pub(super) storage: Storage,
     pub(super) disk: Disk,
     pub(super) commits: CommitCounter,
     pub(super) state: State,
-    /// This member's version.
+    /// Gatehouse version of this member.
     pub(super) version: Version,
     pub(super) digests: Arc<StateDigestHistory>,
     pub(super) clock: Clock,
@@ -84,10 +89,11 @@ pub(super) struct Applier {
 }
 
 impl Applier {
-    /// Durably replaces the state and the log with a raft snapshot that has been received completely.
+    /// Installs a raft snapshot that has been received completely. The snapshot replaces both the member's state and
+    /// its raft log, and the change is durable when the method returns.
     ///
     /// # Errors
-    /// Every error is fatal. The state may be ahead of the store, so the member must stop.
+    /// Every error is fatal. The in-memory state may then differ from the store, so the member must stop.
     pub(super) async fn install(
         &mut self,
         snapshot: &SnapshotMetadata,
@@ -118,11 +124,13 @@ impl Applier {
         })
     }
 
-    /// Applies committed log entries. Their effects are buffered and written with the next store transaction. If the
-    /// member crashes before that, it applies the entries again.
+    /// Applies the `committed` log entries to the state. The resulting changes are buffered in memory, and the next
+    /// store transaction writes them to disk. If the member crashes before that transaction, it applies the entries
+    /// again after the restart.
     ///
     /// # Errors
-    /// Every error is fatal. The state may be ahead of the store, so the member must stop.
+    /// Every error is fatal. The in-memory state may then contain changes that the store lacks, so the member must
+    /// stop.
     pub(super) fn apply(
         &mut self,
         committed: &[Entry],
@@ -167,8 +175,9 @@ impl Applier {
         Ok(results)
     }
 
-    /// Removes up to `limit` entries from the start of the log if enough entries have been applied, or if the
-    /// membership has changed (`members_changed`).
+    /// Removes up to `limit` old entries from the start of the raft log, if a truncation is due. A truncation is due
+    /// once enough entries have been applied. It is also due after a membership change, which the caller indicates with
+    /// `members_changed`.
     fn truncate(
         &self,
         members_changed: bool,
@@ -192,8 +201,8 @@ impl Applier {
         Ok(())
     }
 
-    /// Truncates the raft log up to the applied entry `index`, then syncs the store. The sync is needed because the
-    /// store reuses freed space only after one.
+    /// Truncates the raft log up to `index`, which must have been applied already, and then syncs the store to disk.
+    /// The sync is needed because the store can reuse the freed space only after a sync.
     ///
     /// # Errors
     /// Every error is fatal: the member must stop.
@@ -209,8 +218,8 @@ impl Applier {
         self.wait_until_durable(number).await
     }
 
-    /// Appends `entries` to the log and updates the hard state. Waits until both are durable if there are entries or
-    /// `must_sync` is set.
+    /// Appends `entries` to the raft log and updates raft's hard state. If `entries` is not empty, or if `must_sync` is
+    /// set, the method waits until both changes are durable.
     ///
     /// # Errors
     /// Every error is fatal. It is unknown whether the data was stored, so the member must stop.
@@ -242,9 +251,13 @@ impl Applier {
         Ok(())
     }
 
-    /// Writes log entries and the hard state to the write-ahead log (WAL). Falls back to a store transaction if the
-    /// entries cannot be buffered or if they overwrite existing entries. Returns the commit sequence number to wait
-    /// for, and whether the fallback was avoided.
+    /// Writes log entries and raft's hard state to the write-ahead log (WAL).
+    ///
+    /// In two cases they are written in a store transaction instead: if there is no room to buffer the entries, or if
+    /// the entries overwrite existing ones.
+    ///
+    /// Returns the sequence number of the write, which the caller uses to wait until the write is durable. The second
+    /// result is false if a store transaction was used.
     fn write_entries(
         &self,
         entries: &[Entry],
@@ -270,8 +283,9 @@ impl Applier {
         Ok((number, false))
     }
 
-    /// Removes compacted key versions from the store, and syncs the store if `sync` is set. A crash before the next
-    /// sync undoes the removal.
+    /// Deletes from the store the old key versions that a compaction has made obsolete. `writes` holds the deletions.
+    /// If `sync` is set, the store is also synced to disk. Otherwise, a crash before the next sync undoes the
+    /// deletions.
     ///
     /// # Errors
     /// Every error is fatal: the member must stop.
@@ -296,7 +310,7 @@ impl Applier {
         Ok(())
     }
 
-    /// Flushes all buffered writes to the store and syncs it.
+    /// Writes all buffered changes to the store, and syncs the store to disk.
     ///
     /// # Errors
     /// Every error is fatal: the member must stop.
@@ -310,9 +324,11 @@ impl Applier {
         self.wait_until_durable(number).await
     }
 
-    /// Defragments the store by copying it to a new file. Returns whether that succeeded; on failure, the old file
-    /// stays in use. The caller must call [`Applier::sync_store`] first and write nothing in between, so that both
-    /// files hold all data.
+    /// Defragments the store by copying its data to a new file. Returns true if the copy succeeded. If the copy fails,
+    /// the old file stays in use.
+    ///
+    /// The caller must call [`Applier::sync_store`] directly before this method, with no write in between. That ensures
+    /// that the old file and the new file both contain all data.
     ///
     /// # Errors
     /// Every error is fatal: the member must stop.
@@ -347,7 +363,8 @@ impl Applier {
         rebuilt.map_err(|cause| cause.to_string())
     }
 
-    /// Runs a blocking store transaction and records its duration.
+    /// Runs `transaction`, a closure that performs a store transaction and may block. The duration of the transaction
+    /// is recorded in the metrics.
     fn commit<T>(
         &self,
         transaction: impl FnOnce() -> Result<T, StorageError>,
@@ -362,7 +379,7 @@ impl Applier {
         self.clock.mono().saturating_sub(started)
     }
 
-    /// Waits until the store transaction with the commit sequence number `number` is durable on disk.
+    /// Waits until the store's write with the sequence number `number` is durable on disk.
     async fn wait_until_durable(&self, number: u64) -> Result<(), MemberError> {
         if planted(Bug::CommitSkipsSync) {
             return Ok(());
@@ -371,7 +388,7 @@ impl Applier {
         self.commits.record(number).map_err(MemberError::Disk)
     }
 
-    /// Replaces the in-memory state with the state of the installed snapshot.
+    /// Replaces the in-memory state with `image`, the contents of the raft snapshot that has just been installed.
     fn restore(&mut self, image: StateImage, observer: &dyn Observer) -> Result<(), MemberError> {
         let installed = State::restore(image);
         let before = std::mem::replace(&mut self.state, installed);
@@ -388,8 +405,8 @@ impl Applier {
         self.compare_derived(observer)
     }
 
-    /// In simulation builds, compares the in-memory state with the state that a restart would load from the store, and
-    /// reports the result to the observer.
+    /// Checks that the in-memory state equals the state that a restart would derive from the store, and reports the
+    /// result to `observer`. The check runs only in simulation builds.
     ///
     /// # Errors
     /// Returns an error if the store cannot be written or read.
@@ -403,7 +420,8 @@ impl Applier {
         Ok(())
     }
 
-    /// Returns an error if this member's version is too old to apply the entry.
+    /// Returns an error if this member's Gatehouse version is too old to apply `command`, the command in the log entry
+    /// at `index`.
     fn check_version(&self, index: u64, command: &Command) -> Result<(), MemberError> {
         let readable = check_readable(self.version, command);
         readable.map_err(|cause| MemberError::Entry { index, cause })?;
@@ -490,7 +508,8 @@ fn leases_in(writes: &[StoreWrite]) -> impl Iterator<Item = (i64, Option<LeaseRe
     })
 }
 
-/// Deliberately planted bug: if another member proposed a lease expiry, changes its caller to the anonymous user.
+/// Implements a deliberately planted bug. If `command` is a lease expiry that another member proposed, the function
+/// changes the command so that it runs as the anonymous user.
 fn planted_anonymise_foreign_lease_expiry(
     command: Option<&mut Command>,
     proposals: &ProposalTracker,
@@ -503,8 +522,8 @@ fn planted_anonymise_foreign_lease_expiry(
     }
 }
 
-/// Whether the log entry changes auth state. It is used only by a deliberately planted bug, which fails to store the
-/// applied index after such entries.
+/// Whether the log entry changes the auth state, such as users or roles. Only a deliberately planted bug calls this
+/// function. That bug does not store the applied index after applying such entries.
 fn planted_is_auth_change(entry: &Entry) -> bool {
     entry::decode(&entry.data).is_ok_and(|command| {
         !matches!(

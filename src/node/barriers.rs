@@ -14,23 +14,28 @@ use tokio::sync::oneshot;
 /// Number of raft ticks after which an unanswered ReadIndex request is retried.
 const RETRY_TICKS: u32 = 3;
 
-/// Length in bytes of a ReadIndex context, which consists of the requester's id and the request number.
+/// Length in bytes of the context that identifies a ReadIndex request. The context consists of an id of the requesting
+/// member, followed by a request number.
 const CONTEXT_BYTES: usize = 24;
 
-/// Batches the linearizable reads of one member into ReadIndex rounds.
+/// Combines concurrent linearizable reads on one member into batches, so that each batch needs only one ReadIndex
+/// request.
 pub(super) struct ReadIndexBatcher {
-    /// The member id followed by a random number chosen at startup. The random part ensures that a response to a
-    /// request from before a restart is ignored.
+    /// Identifies this run of this member in ReadIndex requests. It consists of the member id followed by a random
+    /// number that is chosen at startup. Because of the random number, a late response to a request from before a
+    /// restart is recognised and ignored.
     requester_id: [u8; 16],
-    /// Number of ReadIndex request contexts created so far.
+    /// Number of ReadIndex contexts that this member has created so far. A context is the byte string that identifies a
+    /// ReadIndex request.
     contexts: u64,
     joining: Vec<oneshot::Sender<u64>>,
     outstanding: Option<ReadIndexRound>,
 }
 
 struct ReadIndexRound {
-    /// Sequence number of the first ReadIndex request for this batch of reads. A response to that request or to any
-    /// retry completes the batch, because all of them were sent after the reads arrived.
+    /// Sequence number of the first ReadIndex request that was sent for this batch of reads. Retries of the request get
+    /// higher numbers. A response to the first request or to any retry completes the batch, because each of these
+    /// requests was sent after the reads had arrived.
     first: u64,
     callers: Vec<oneshot::Sender<u64>>,
     ticks: u32,
@@ -49,13 +54,15 @@ impl ReadIndexBatcher {
         }
     }
 
-    /// Adds `caller` to the next ReadIndex round. The caller receives the commit index as of some time after this call.
+    /// Registers a read that waits for the next ReadIndex request. When that request completes, the channel `caller`
+    /// receives a commit index that was current at some moment after this call.
     pub(super) fn join(&mut self, caller: oneshot::Sender<u64>) {
         self.joining.push(caller);
     }
 
-    /// Starts a ReadIndex round if reads are waiting and no round is outstanding. Returns the request context, which
-    /// must be passed to raft immediately.
+    /// Starts one ReadIndex request for all reads that are waiting. Returns the context of that request, which the
+    /// caller must pass to raft immediately. Returns `None` if no read is waiting, or if an earlier request is still in
+    /// flight.
     pub(super) fn begin(&mut self) -> Option<Vec<u8>> {
         if self.outstanding.is_some() {
             return None;
@@ -74,16 +81,19 @@ impl ReadIndexBatcher {
         Some(context)
     }
 
-    /// Returns a unique context under which the leader registers a follower's ReadIndex request. It consists of a new
-    /// prefix followed by the follower's own context, `request`.
+    /// Returns a unique ReadIndex context, which the leader uses when it passes a follower's ReadIndex request to raft.
+    /// `request` is the context that the follower sent. The result is a newly generated prefix followed by `request`.
     pub(super) fn context_for_follower_request(&mut self, request: &[u8]) -> Vec<u8> {
         let mut context = self.context();
         context.extend_from_slice(request);
         context
     }
 
-    /// Handles a ReadIndex response. If `context` belongs to the outstanding round, with or without a prefix added by
-    /// the leader, sends `index` to the round's callers. A late response to an earlier round is ignored.
+    /// Handles raft's response to a ReadIndex request. If the response answers the request that is currently in flight,
+    /// the commit index `index` is sent to all callers that wait for that request. A late response to an earlier
+    /// request is ignored.
+    ///
+    /// `context` identifies the request. The leader may have added a prefix to it, which is ignored.
     pub(super) fn handle_response(&mut self, context: &[u8], index: u64) {
         let Some(request) = self.own_request_number(context) else {
             return;
@@ -96,8 +106,8 @@ impl ReadIndexBatcher {
         }
     }
 
-    /// Advances by one raft tick. If the outstanding ReadIndex round has taken too long, returns a new request context
-    /// with which to retry it.
+    /// Counts one raft tick towards the timeout of the ReadIndex request that is in flight. If that request has now
+    /// timed out, returns a new context with which the request must be sent again.
     pub(super) fn tick(&mut self) -> Option<Vec<u8>> {
         let round = self.outstanding.as_mut()?;
         round.callers.retain(|caller| !caller.is_closed());
@@ -112,8 +122,11 @@ impl ReadIndexBatcher {
         self.retry()
     }
 
-    /// Returns a new request context for retrying the outstanding ReadIndex round immediately. It is used when the
-    /// leader has changed or has become able to answer.
+    /// Restarts the ReadIndex request that is in flight, and returns the new context with which the request must be
+    /// sent again. Returns `None` if no request is in flight.
+    ///
+    /// This method is used when the leader has changed, or when the leader has just become able to answer ReadIndex
+    /// requests.
     pub(super) fn retry(&mut self) -> Option<Vec<u8>> {
         self.outstanding.as_mut()?.ticks = 0;
         Some(self.context())
@@ -128,8 +141,8 @@ impl ReadIndexBatcher {
         context
     }
 
-    /// Returns the request number at the end of a ReadIndex `context`, if this member created that request since its
-    /// last start.
+    /// Extracts the request number from the end of a ReadIndex `context`. Returns `None` if the request was created by
+    /// another member, or by this member before its last restart.
     fn own_request_number(&self, context: &[u8]) -> Option<u64> {
         let start = context.len().checked_sub(CONTEXT_BYTES)?;
         let number = context[start..].strip_prefix(&self.requester_id)?;

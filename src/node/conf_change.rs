@@ -8,7 +8,8 @@ use crate::wire::entry::{self, EntryDecodeError};
 use protobuf::Message as _;
 use raft::eraftpb::{ConfChangeSingle, ConfChangeType, ConfChangeV2, Entry, EntryType};
 
-/// Temporary reason for rejecting a proposal before it is appended to the raft log.
+/// Reason why a proposal was rejected before it was appended to the raft log. Every reason is temporary, so the same
+/// proposal may succeed later.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ProposalRejection {
     /// Some members are unreachable, and the membership change could leave the cluster without a quorum.
@@ -17,7 +18,7 @@ pub enum ProposalRejection {
     /// The learner to be promoted has not caught up with the leader.
     #[error("can only promote a learner member which is in sync with leader")]
     LearnerLags,
-    /// The proposal needs a newer Gatehouse version than some members run.
+    /// The proposal needs a recent Gatehouse version, but some members still run an older one.
     #[error("this request is not supported until every member runs the newest version")]
     OlderMembers,
 }
@@ -25,11 +26,12 @@ pub enum ProposalRejection {
 /// Outcome of the leader's attempt to append a proposal to its own log: accepted, dropped or rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum ProposalAcceptance {
-    /// The entry is in the leader's log.
+    /// The leader has appended the proposed entry to its log.
     Accepted,
-    /// The entry was definitely not appended and may be proposed again.
+    /// The leader definitely did not append the entry, so it is safe to propose the entry again.
     Dropped,
-    /// The entry was not appended, for a reason that must be reported to the caller.
+    /// The leader did not append the entry. The field holds the reason, which must be reported to the caller that made
+    /// the proposal.
     Rejected(ProposalRejection),
 }
 
@@ -90,7 +92,8 @@ pub(super) fn conf_change(op: &Op) -> Option<ConfChangeV2> {
     Some(change)
 }
 
-/// Decodes the command in a normal or conf change entry. Returns `None` for an entry that raft created itself.
+/// Decodes the command that a raft log entry carries. The entry may be a normal entry or a configuration change.
+/// Returns `None` for an entry that raft created itself, because such an entry carries no command.
 pub(in crate::node) fn command_in(entry: &Entry) -> Result<Option<Command>, EntryDecodeError> {
     let payload = match entry.get_entry_type() {
         EntryType::EntryNormal => entry.data.clone(),

@@ -6,29 +6,31 @@ use crate::state::StateMeta;
 use std::collections::VecDeque;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-/// Number of state digests (hashes) that are kept, one per applied log entry and 8 bytes each. This is more entries
-/// than a member applies during one corruption check.
+/// Number of recent state hashes (digests) that a member keeps. There is one 8-byte hash for each applied log entry.
+/// The number is larger than the number of entries that a member applies while one corruption check runs.
 const DIGESTS_MAX: usize = 1 << 16;
 
-/// Hashes of the replicated state after each recently applied log entry. The event loop writes them, and corruption
-/// checks read them.
+/// Recent hashes (digests) of the replicated state. There is one hash for each recently applied log entry. The event
+/// loop adds the hashes, and corruption checks read them.
 #[derive(Debug)]
 pub(super) struct StateDigestHistory(Mutex<RecentStateDigests>);
 
 #[derive(Debug)]
 struct RecentStateDigests {
-    /// Log index of the newest digest.
+    /// Index of the log entry to which the newest state hash (digest) belongs.
     last: u64,
     digests: VecDeque<u64>,
 }
 
 impl StateDigestHistory {
-    /// Creates a history whose only item is the state digest in `meta`, at the applied index in `meta`.
+    /// Creates a history of state hashes that contains a single hash. That hash is `meta.digest`, and it belongs to the
+    /// log index `meta.applied_index`.
     pub(super) fn new(meta: &StateMeta) -> StateDigestHistory {
         StateDigestHistory(Mutex::new(RecentStateDigests::new(meta)))
     }
 
-    /// Records the state digest in `meta`. It is called after each applied log entry.
+    /// Adds the state hash `meta.digest` to the history of recent hashes. This method is called each time a log entry
+    /// has been applied.
     pub(super) fn applied(&self, meta: &StateMeta) {
         let mut recent = self.lock();
         recent.last = meta.applied_index;
@@ -38,12 +40,14 @@ impl StateDigestHistory {
         recent.digests.push_back(meta.digest);
     }
 
-    /// Resets the digest history after a raft snapshot has replaced the state.
+    /// Discards all recorded state hashes, and starts again with the hash in `meta`. Call it after a raft snapshot has
+    /// replaced the state.
     pub(super) fn installed(&self, meta: &StateMeta) {
         *self.lock() = RecentStateDigests::new(meta);
     }
 
-    /// Returns the state digest as of the log entry at `index`, if it is still kept.
+    /// Returns the hash (digest) that the state had after the log entry at `index` was applied. Returns `None` if the
+    /// history does not contain that hash.
     pub(super) fn at(&self, index: u64) -> Option<u64> {
         let recent = self.lock();
         let back = usize::try_from(recent.last.checked_sub(index)?).ok()?;

@@ -16,11 +16,12 @@ pub(super) enum LoopEvent {
     Stop,
     /// Raft messages from another member.
     Messages(Vec<Message>),
-    /// Messages to the peer with this id are being lost.
+    /// The peer with this id is unreachable, so raft messages to it are being lost.
     Unreachable(u64),
-    /// A proposal from a local call.
+    /// A request handler on this member submits a proposal.
     Propose(Proposal),
-    /// A peer has announced its URL. This member may not know yet that the peer belongs to the cluster.
+    /// A peer has announced its URL to this member. The announcement can arrive before this member has learned that the
+    /// peer belongs to the cluster.
     PeerDiscovered {
         /// The peer's raft id.
         id: u64,
@@ -29,77 +30,85 @@ pub(super) enum LoopEvent {
     },
     /// A peer reports that this member has been removed from the cluster.
     Removed,
-    /// A peer reports that the cluster has this version, which is too new for this member.
+    /// A peer reports that this member's version is too old for the cluster. The field is the cluster's version.
     Outdated(Version),
-    /// A corruption check found that so many voters have a different state that no quorum can agree with this member.
+    /// A corruption check found that this member's state has diverged. So many voters have a different state that this
+    /// member's state cannot be the state of a quorum.
     Diverged {
-        /// Applied index at which the states were compared.
+        /// Applied index at which the corruption check compared the states of the members.
         index: u64,
-        /// Ids of the members whose state differs from this member's.
+        /// Ids of the members whose state differs from the state of this member.
         others: Vec<u64>,
     },
-    /// A proposal that was forwarded to the leader of `term` was definitely not appended to that leader's log.
+    /// This member forwarded a proposal to the leader of `term`, and that leader definitely did not append the proposal
+    /// to its log.
     NotAppended {
         /// Request id of the proposal.
         request_id: u64,
-        /// Term in which the proposal was sent.
+        /// Raft term in which the proposal was forwarded to the leader.
         term: u64,
-        /// Reason to report to the caller; `None` if the proposal should be retried.
+        /// Reason why the leader rejected the proposal, which is reported to the caller. It is `None` if the proposal
+        /// should be retried instead.
         rejection: Option<ProposalRejection>,
     },
     /// Proposals that another member has forwarded.
     Forwarded(Vec<ForwardedProposal>),
-    /// A local call requests the commit index through a ReadIndex.
+    /// A request handler on this member asks for a ReadIndex. The channel receives the resulting commit index.
     ReadIndex(oneshot::Sender<u64>),
     /// One chunk of a raft snapshot that another member is sending.
     SnapshotPart {
-        /// The snapshot chunk. Its sender and cluster id have already been validated.
+        /// The received chunk of the snapshot. The sender id and the cluster id in the chunk have already been
+        /// validated.
         part: pb::SnapshotPart,
-        /// Channel for the response to the sender.
+        /// Channel for the response to the member that is sending the snapshot.
         answer: oneshot::Sender<pb::SnapshotProgress>,
     },
     /// A snapshot transfer to another member has ended.
     SnapshotSent {
-        /// Raft id of the receiver.
+        /// Raft id of the member to which the snapshot was sent.
         to: u64,
         /// Id of the snapshot.
         id: u64,
-        /// Whether the receiver has the whole snapshot or no longer needs it.
+        /// Whether the transfer needs no retry. That is the case if the receiving member has the whole snapshot, or if
+        /// it no longer needs the snapshot.
         complete: bool,
     },
-    /// Transfers leadership to the member with this id.
+    /// Asks the event loop to transfer the raft leadership to the member with this id.
     MoveLeader(u64),
-    /// Transfers leadership to another voter before shutdown. The reply is whether a successor was found.
+    /// Asks the event loop to hand the leadership over to another voter, because this member is about to shut down. The
+    /// channel receives `true` if a voter was found that can take over.
     HandOver(oneshot::Sender<bool>),
-    /// Defragments the store. The reply is whether that succeeded.
+    /// Asks the event loop to defragment the store. The channel receives `true` if the defragmentation succeeded.
     Defragment(oneshot::Sender<bool>),
-    /// Truncates the raft log up to this applied index, because the entries are older than their retention time. The
-    /// store can then reuse their space.
+    /// Asks the event loop to truncate the raft log up to this index. The entries up to the index have been applied,
+    /// and they are older than the retention period. Truncating them lets the store reuse their space.
     TruncateLog(u64),
-    /// A client waits until the key versions that a compaction made obsolete are physically removed from the store.
+    /// A client asks to be notified when a compaction is physically complete. A compaction is complete once all key
+    /// versions that it made obsolete have been removed from the store.
     AwaitCompaction {
-        /// The compacted revision.
+        /// Revision of the compaction that the client is waiting for.
         revision: i64,
-        /// Notified once the store has removed the obsolete versions.
+        /// Channel that is notified once the obsolete key versions have been removed from the store.
         caller: oneshot::Sender<()>,
     },
-    /// A client requests a backup.
+    /// A client requests a backup. The channel receives the current state and a matching snapshot of the store.
     Backup(oneshot::Sender<(State, StoreSnapshot)>),
-    /// Compares the in-memory state with the state that a restart would load from the store, as a consistency check.
+    /// Asks the event loop for a consistency check. The check compares the in-memory state with the state that a
+    /// restart would derive from the store.
     #[cfg(simulated)]
     CompareDerived,
 }
 
 /// A proposal that another member has forwarded.
 pub(super) struct ForwardedProposal {
-    /// Term of the proposal. Only the leader of exactly this term may append it.
+    /// Raft term for which the proposal was made. The proposal may only be appended by the leader of exactly this term.
     pub(super) term: u64,
-    /// The encoded command, already checked to be decodable.
+    /// The proposed command in encoded form. The receiver has already checked that the bytes can be decoded.
     pub(super) entry: Bytes,
     /// Whether the entry is a raft configuration change.
     pub(super) is_conf_change: bool,
-    /// Minimum cluster version that the entry requires.
+    /// Minimum version that the cluster must have before the proposed entry may be appended.
     pub(super) required_version: Version,
-    /// Channel that reports whether the proposal was appended to the leader's log.
+    /// Channel on which the event loop reports whether it has appended the proposal to the leader's log.
     pub(super) answer: oneshot::Sender<ProposalAcceptance>,
 }

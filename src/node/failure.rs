@@ -5,11 +5,11 @@ use crate::storage::{RestoreError, StorageError};
 use crate::wire::entry::EntryDecodeError;
 use std::io;
 
-/// A fatal error of a member, at startup or later. Everything that the member has acknowledged is durable, and it can
-/// be restarted once the cause is fixed.
+/// A fatal error that stops a member or prevents it from starting. All writes that the member has acknowledged are
+/// still durable. The member can be restarted once the cause of the error is fixed.
 #[derive(Debug, thiserror::Error)]
 pub enum MemberError {
-    /// The disk cannot be opened, or a sync failed.
+    /// The member's files cannot be opened, or syncing them to disk failed.
     #[error("disk: {0}")]
     Disk(#[source] io::Error),
     /// The store cannot be opened.
@@ -30,33 +30,37 @@ pub enum MemberError {
     /// The state machine could not read a value from the store while applying an entry.
     #[error(transparent)]
     Value(#[from] ValueError),
-    /// A committed entry cannot be decoded. Skipping it would make the replicas diverge.
+    /// A committed log entry cannot be decoded. The member must stop, because skipping the entry would make its state
+    /// diverge from that of the other members.
     #[error("log entry {index} cannot be applied: {cause}")]
     Entry {
-        /// Log index of the entry.
+        /// Log index of the entry that cannot be decoded.
         index: u64,
         /// The decoding error.
         #[source]
         cause: EntryDecodeError,
     },
-    /// The member has been removed from the cluster. This is not a fault, but the member can never start again.
+    /// The member has been removed from the cluster. This does not indicate a malfunction, but the member can never be
+    /// started again.
     #[error(
         "this member has been removed from the cluster and its data can no longer be used; add a new member to rejoin"
     )]
     Removed,
-    /// A corruption check found that this member's state differs from that of other members at the same index.
+    /// A corruption check found that this member's state differs from the state of other members at the same applied
+    /// index.
     #[error(
         "the data of this member is corrupt: at index {index} it differs from that of {}; remove this member and add a new one",
         format_members(others)
     )]
     Apart {
-        /// Applied index at which the states were compared.
+        /// Applied index at which the corruption check compared the states of the members.
         index: u64,
-        /// Ids of the members whose state differs from this member's.
+        /// Ids of the members whose state differs from the state of this member.
         others: Vec<u64>,
     },
-    /// The member has no data and is configured to bootstrap a cluster with other members. It must first ask them
-    /// whether it has run before, which would mean that it has lost its data.
+    /// The member has no data, and it is configured to bootstrap a new cluster together with other members. Before it
+    /// may start, it must ask those members whether it has run before. If it has, then it is not new but has lost its
+    /// data.
     #[error(
         "this member has no data; before it bootstraps, it must confirm with its peers that it has never run before"
     )]
@@ -67,51 +71,54 @@ pub enum MemberError {
          version or a later one"
     )]
     Outdated {
-        /// This member's version.
+        /// Gatehouse version of this member.
         own: Version,
-        /// The cluster version.
+        /// Version of the cluster, which is newer than the version of this member.
         cluster: Version,
     },
-    /// The member has no data and cannot join the cluster. Either its peers did not return its cluster id and member
-    /// id, or they reported that it has run before.
+    /// The member has no data and cannot join the cluster. There are two possible causes. Either the peers did not
+    /// provide the cluster id and the member id, or the peers reported that this member has run before.
     #[error("cannot join the cluster: {reason}")]
     CannotJoin {
-        /// Description of the last failure.
+        /// Description of the error from the last attempt to join the cluster.
         reason: String,
     },
-    /// This member's log is missing entries that, according to the leader, it has already acknowledged.
+    /// This member has lost log entries. According to the leader, the member has acknowledged entries that are no
+    /// longer in the member's log.
     #[error(
         "this member acknowledged entries up to index {acknowledged}, but its log ends at {last_index}: the disk \
          has lost synced data"
     )]
     LostEntries {
-        /// Last index that this member acknowledged, according to the leader.
+        /// Highest log index that this member has acknowledged, according to the leader.
         acknowledged: u64,
         /// Last index in this member's log.
         last_index: u64,
     },
-    /// The leader's log conflicts with an entry that this member has committed.
+    /// The leader's log conflicts with this member's log. The leader has a different entry at an index that this member
+    /// has already committed.
     #[error(
         "raft logs conflict: entry {index} is committed with term {committed} on this member, but has term \
          {leaders} on the leader"
     )]
     Forked {
-        /// Log index of the conflict.
+        /// Index of the entry at which this member's log conflicts with the leader's log.
         index: u64,
-        /// Term of the committed entry on this member.
+        /// Term that the conflicting entry has in this member's log, where the entry is committed.
         committed: u64,
-        /// Term of the leader's entry.
+        /// Term that the conflicting entry has in the leader's log.
         leaders: u64,
     },
-    /// Raft asked to install a snapshot whose data has not been received and stored. This is a bug.
+    /// Raft asked the member to install a snapshot, but the member has not received and stored the data of that
+    /// snapshot. This error indicates a bug in Gatehouse.
     #[error(
         "cannot install the snapshot at index {index}: its data has not been received and stored"
     )]
     NotStaged {
-        /// The snapshot's index.
+        /// Log index of the snapshot that raft asked to install.
         index: u64,
     },
-    /// Raft returned an error, such as a rejected configuration.
+    /// The raft library returned an error, for example because it rejected its configuration.
     #[error("raft: {0}")]
     Raft(#[from] raft::Error),
 }

@@ -26,7 +26,8 @@ use std::time::Duration;
 use tokio::sync::{Semaphore, SemaphorePermit, mpsc, oneshot, watch};
 use tokio::time::Instant;
 
-/// Maximum number of pending proposals on one member. Each holds its entry in memory.
+/// Maximum number of proposals that may wait for their result on one member. Each waiting proposal keeps its log entry
+/// in memory.
 const PROPOSALS_WAITING_MAX: usize = 10_000;
 
 /// Maximum number of callers that wait for a ReadIndex on one member.
@@ -50,7 +51,8 @@ struct NodeInner {
     reads: Semaphore,
 }
 
-/// State that request handlers and the event loop share directly, without passing events.
+/// State that the request handlers and the event loop both access directly, instead of communicating through the event
+/// loop's queue.
 #[derive(Clone)]
 pub(super) struct SharedNodeState {
     pub(super) request_ids: Arc<RequestIdGenerator>,
@@ -59,18 +61,21 @@ pub(super) struct SharedNodeState {
     pub(super) watches: Arc<OpenWatches>,
     pub(super) digests: Arc<StateDigestHistory>,
     pub(super) metrics: Arc<MemberMetrics>,
-    /// This member's version.
+    /// Gatehouse version of this member.
     pub(super) version: Version,
     /// Whether the store is being defragmented.
     pub(super) is_defragmenting: WatchedValue<bool>,
-    /// Index that linearizable reads can use without a ReadIndex. It is the applied index if this member leads a
-    /// single-member cluster and has applied an entry of its term. Otherwise it is 0.
+    /// Read index for a cluster that has only one member. Linearizable reads use it instead of making a ReadIndex
+    /// request.
+    ///
+    /// It equals the applied index if this member is the leader of a single-member cluster and has applied an entry
+    /// from its current term. In all other cases it is 0, which means that a ReadIndex request is needed.
     pub(super) sole_index: Arc<AtomicU64>,
 }
 
 impl SharedNodeState {
-    /// Creates the shared state. `first` is the member's initial state snapshot, and `boot_nonce` is a random number
-    /// that differs for each start.
+    /// Creates the state that the request handlers share with the event loop. `first` is a snapshot of the member's
+    /// state at startup. `boot_nonce` is a random number that is chosen each time the member starts.
     pub(super) fn new(
         config: &Config,
         version: Version,
@@ -94,31 +99,35 @@ impl SharedNodeState {
     }
 }
 
-/// An error that prevents the node from returning the result of a request.
+/// Reason why a member could not return a result for a request, such as a timeout or the lack of a leader.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NodeError {
     /// No leader was known. If the request was a proposal, it was definitely not submitted to raft.
     #[error("no leader")]
     NoLeader,
-    /// The deadline passed, or this member installed a raft snapshot that may include the proposed entry. If the
-    /// request was a proposal, its outcome is unknown: it may have been applied, or may be applied later.
+    /// The request timed out. This error is also returned for a proposal if the member installs a raft snapshot that
+    /// may include the proposed entry.
+    ///
+    /// If the request was a proposal, its outcome is unknown. It may have been applied already, it may be applied
+    /// later, or it may never be applied.
     #[error("request timed out")]
     Timeout,
-    /// The member did not apply up to the required index before the deadline.
+    /// The request had to wait until this member applied a certain log index, and the deadline passed first.
     #[error("request timed out, waiting for the applied index took too long")]
     WaitTimeout,
-    /// The member is stopping; a proposal may still be applied.
+    /// The member is shutting down. If the request was a proposal, it may still be applied.
     #[error("server stopped")]
     Stopped,
     /// Too many requests are pending on this member. If the request was a proposal, it was definitely not submitted to
     /// raft.
     #[error("too many requests")]
     TooManyRequests,
-    /// A membership change is unsafe at the moment, or the entry needs a newer cluster version. The entry was
-    /// definitely not proposed.
+    /// The proposal was rejected for a temporary reason, before it was appended to the raft log. Either it is a
+    /// membership change that is unsafe at the moment, or it needs a newer cluster version. The proposal will
+    /// definitely not be applied.
     #[error(transparent)]
     Hindered(#[from] ProposalRejection),
-    /// The entry is larger than `max_request_bytes` and was definitely not proposed.
+    /// The log entry for the request would be larger than `max_request_bytes`. The request was definitely not proposed.
     #[error("request is too large")]
     TooLarge,
     /// This member is not the leader.
@@ -162,7 +171,8 @@ impl Node {
         &self.inner.config
     }
 
-    /// Returns the observer, the hook that is notified of the member's events, such as applied entries.
+    /// Returns the member's `Observer`. The observer is a hook that is notified of events on this member, for example
+    /// each time a log entry is applied.
     pub fn observer(&self) -> &dyn Observer {
         self.inner.observer.as_ref()
     }
@@ -172,17 +182,19 @@ impl Node {
         self.inner.config.member_id
     }
 
-    /// Returns this member's version. The cluster version, which may be lower, is part of the replicated state.
+    /// Returns the Gatehouse version of this member. The version of the cluster as a whole may be lower; that version
+    /// is kept in the replicated state.
     pub fn version(&self) -> Version {
         self.inner.common.version
     }
 
-    /// Returns a read-only snapshot of this member's latest applied state. It may lag behind the cluster.
+    /// Returns a read-only snapshot of the state that this member has applied so far. The snapshot may be stale,
+    /// because the member may lag behind the cluster.
     pub fn view(&self) -> Arc<ReadView> {
         self.inner.view.get()
     }
 
-    /// Returns the member's current raft and storage status, without waiting.
+    /// Returns the member's current status, such as its raft term and the size of its store. The method never waits.
     pub fn status(&self) -> NodeStatus {
         *self.inner.status.borrow()
     }
@@ -192,27 +204,27 @@ impl Node {
         &self.inner.common.metrics
     }
 
-    /// Returns a flag, which callers can wait on, that is true while the store is being defragmented. The member does
-    /// no other work during that time.
+    /// Returns a boolean that is true while the store is being defragmented. Callers can wait for the boolean to
+    /// change. The member does no other work while it defragments.
     pub fn defragments(&self) -> &WatchedValue<bool> {
         &self.inner.common.is_defragmenting
     }
 
-    /// Returns a request id that is unique across members and restarts.
+    /// Returns a new request id. The id is unique in the whole cluster, even across restarts of members.
     pub fn next_request_id(&self) -> u64 {
         self.inner.common.request_ids.next()
     }
 
-    /// Makes the member compare its in-memory state with the state that a restart would load from the store, and report
-    /// the result to its observer. Available only in simulation builds.
+    /// Asks the member to check that its in-memory state equals the state that a restart would derive from the store.
+    /// The member reports the result to its `Observer` hook. This method exists only in simulation builds.
     #[cfg(simulated)]
     pub fn compare_derived(&self) {
         // The comparison is skipped if the member is overloaded or stopping.
         let _ = self.submit(LoopEvent::CompareDerived);
     }
 
-    /// Records that a call presented the valid auth token identified by `key`. The member later reports the use through
-    /// the raft log, which extends the token's lifetime.
+    /// Records that a client has used the valid auth token that `key` identifies. The member later proposes a raft log
+    /// entry that reports the use. That entry extends the token's lifetime.
     pub fn token_used(&self, key: TokenKey) {
         self.inner.common.token_uses.record(key);
     }
@@ -222,17 +234,21 @@ impl Node {
         &self.inner.common.watches
     }
 
-    /// Returns the remaining time of lease `id` by this member's clock, or `None` if the member does not know the
-    /// lease.
+    /// Returns the time until lease `id` expires, according to this member's clock. Returns `None` if the member does
+    /// not know the lease.
     pub fn lease_time_left(&self, id: i64) -> Option<Duration> {
         self.inner.common.lease_clock.remaining_time(id)
     }
 
-    /// Waits for a linearizable read point, and returns a state snapshot that contains every write acknowledged before
-    /// this call. It performs a ReadIndex, shared with concurrent callers, and waits until that index is applied.
+    /// Acts as a read barrier: returns a snapshot of the state that contains every write that was acknowledged before
+    /// this call.
+    ///
+    /// The method gets the commit index through a ReadIndex request, which concurrent callers share. It then waits
+    /// until this member has applied the log up to that commit index.
     ///
     /// # Errors
-    /// Returns the errors of [`Node::read_index`], or [`NodeError::WaitTimeout`] if the index is not applied in time.
+    /// Returns the errors of [`Node::read_index`], or [`NodeError::WaitTimeout`] if the commit index is not applied in
+    /// time.
     pub async fn barrier(&self, deadline: Instant) -> Result<Arc<ReadView>, NodeError> {
         let index = self.read_index(deadline).await?;
         let view = self.wait_applied(index, deadline).await?;
@@ -240,9 +256,11 @@ impl Node {
         Ok(view)
     }
 
-    /// Returns a state snapshot for a linearizable read. Unlike [`Node::barrier`], it skips the ReadIndex in a
-    /// single-member cluster, where no other member can acknowledge writes. Success therefore does not prove that the
-    /// event loop is running, so health checks must not use this method.
+    /// Returns a snapshot of the state that is recent enough for a linearizable read.
+    ///
+    /// Unlike [`Node::barrier`], this method makes no ReadIndex request in a single-member cluster. None is needed
+    /// there, because no other member can acknowledge writes. As a consequence, the method can succeed even if the
+    /// event loop is stuck, so health checks must not use it.
     pub(crate) async fn linearizable_view(
         &self,
         deadline: Instant,
@@ -254,8 +272,9 @@ impl Node {
         self.wait_applied(index, deadline).await
     }
 
-    /// Whether the member has caught up enough since its start to serve requests from its local state (see
-    /// [`StartupCatchUp`]). Once true, it stays true.
+    /// Whether this member has caught up with the cluster far enough to serve requests from its local state.
+    /// [`StartupCatchUp`] defines the condition. The result is false right after the member starts. Once it is true, it
+    /// stays true.
     pub(crate) fn has_caught_up(&self) -> bool {
         let startup = &self.inner.startup;
         if !startup.is_finished() && startup.has_replayed(&self.view(), self.config()) {
@@ -280,8 +299,9 @@ impl Node {
         Ok(())
     }
 
-    /// Performs a ReadIndex, shared with concurrent callers, and returns the cluster's commit index as of some point
-    /// during the call. Does not wait until that index is applied.
+    /// Returns the cluster's commit index, as it was at some moment during this call. The index comes from a ReadIndex
+    /// request, which concurrent callers share. The method does not wait until this member has applied the log up to
+    /// that index.
     ///
     /// # Errors
     /// Returns [`NodeError::NoLeader`] or [`NodeError::Timeout`] at the deadline, [`NodeError::TooManyRequests`] on
@@ -300,7 +320,8 @@ impl Node {
         })
     }
 
-    /// Waits until the log entry at `index` is applied, and returns a state snapshot at that index or later.
+    /// Waits until this member has applied the log entry at `index`. Returns a snapshot of the state that includes that
+    /// entry, and possibly later ones.
     ///
     /// # Errors
     /// Returns [`NodeError::WaitTimeout`] at the deadline, and [`NodeError::Stopped`] if the member stops.
@@ -320,8 +341,9 @@ impl Node {
         }
     }
 
-    /// Waits until the member's state snapshot satisfies `predicate`, and returns that snapshot. The current snapshot
-    /// is tested first. Returns `None` if the member stops before then.
+    /// Waits until `predicate` returns true for a read-only snapshot of the member's state, and returns that snapshot.
+    /// The predicate is first called with the current state, and then again whenever the state changes. Returns `None`
+    /// if the member stops first.
     pub async fn wait_for_view(
         &self,
         mut predicate: impl FnMut(&ReadView) -> bool,
@@ -329,12 +351,14 @@ impl Node {
         self.inner.view.wait_for(|view| predicate(view)).await
     }
 
-    /// Returns the current state and a backup of it. The backup is prepared on the `background` thread pool. While the
-    /// backup is held, the store cannot reuse the space of data that is overwritten or deleted.
+    /// Returns the member's current state, together with a stream that produces a backup of that state. The stream is
+    /// prepared on the `background` thread pool.
+    ///
+    /// As long as the stream exists, the store cannot reuse the space of overwritten or deleted data.
     ///
     /// # Errors
-    /// Returns [`NodeError::Timeout`] at the deadline. Returns [`NodeError::Stopped`] if the member stops, which it
-    /// also does if the store cannot be read.
+    /// Returns [`NodeError::Timeout`] if the deadline passes. Returns [`NodeError::Stopped`] if the member stops. A
+    /// failure to read the store also stops the member.
     pub async fn backup(
         &self,
         deadline: Instant,
@@ -351,7 +375,8 @@ impl Node {
         Ok((state, backup.map_err(|_| NodeError::Stopped)?))
     }
 
-    /// Raises `alarm` for member `id` by proposing it to raft.
+    /// Raises `alarm` for the member with the id `id`. The alarm is proposed as a raft log entry, so that all members
+    /// learn of it.
     ///
     /// # Errors
     /// Returns the errors of [`Node::propose`].
@@ -370,17 +395,18 @@ impl Node {
         self.propose(command, deadline).await.map(drop)
     }
 
-    /// Checks that this member believes itself to be the leader.
+    /// Checks that this member is the leader according to its own local status.
     ///
     /// # Errors
-    /// Returns [`NodeError::NotLeader`] if it does not.
+    /// Returns [`NodeError::NotLeader`] if the local status names another leader or no leader.
     pub fn check_leads(&self) -> Result<(), NodeError> {
         let leads = self.status().leader == self.member_id();
         leads.then_some(()).ok_or(NodeError::NotLeader)
     }
 
-    /// Transfers leadership to member `to` and waits until this member sees `to` as the leader. Raft aborts the
-    /// transfer after one election timeout. Proposals wait during the transfer.
+    /// Transfers the raft leadership to member `to`, and waits until this member sees `to` as the leader. Raft aborts a
+    /// transfer that takes longer than one election timeout. New proposals are held back while the transfer is in
+    /// progress.
     ///
     /// # Errors
     /// Returns [`NodeError::TransferTimeout`] at the deadline, [`NodeError::TooManyRequests`] on overload, and
@@ -390,8 +416,8 @@ impl Node {
         self.await_leader(|leader| leader == to, deadline).await
     }
 
-    /// Transfers leadership to another voter before shutdown, if this member is the leader and another voter exists.
-    /// Waits for at most one election timeout.
+    /// Hands the leadership over to another voter, in preparation for shutting this member down. Does nothing if this
+    /// member is not the leader, or if there is no other voter. Waits at most one election timeout for the transfer.
     ///
     /// # Errors
     /// Returns the errors of [`Node::move_leader`].
@@ -407,7 +433,8 @@ impl Node {
         self.await_leader(is_other, deadline).await
     }
 
-    /// Waits until `is_wanted` returns true for the id of the current leader, as this member knows it.
+    /// Waits until `is_wanted` returns true. The closure is called repeatedly with the id of the member that the local
+    /// member currently considers the leader.
     async fn await_leader(
         &self,
         is_wanted: impl Fn(u64) -> bool,
@@ -422,8 +449,8 @@ impl Node {
         Ok(())
     }
 
-    /// Defragments the store to shrink its file, without a timeout. The member does no other work meanwhile, so a
-    /// leader may lose its leadership.
+    /// Defragments the store in order to shrink its file. The call has no timeout. The member does no other work during
+    /// the defragmentation, so it may lose its leadership if it is the leader.
     ///
     /// # Errors
     /// Returns [`NodeError::NotDefragmented`] if defragmentation fails, [`NodeError::TooManyRequests`] on overload, and
@@ -438,8 +465,9 @@ impl Node {
         }
     }
 
-    /// Announces this member to the cluster. Waits until the member has caught up with a quorum, then proposes its name
-    /// and client URLs, unless the cluster has already recorded them.
+    /// Announces this member to the cluster. The method first waits until the member has caught up with a quorum. It
+    /// then proposes a log entry with the member's name and client URLs, unless the replicated state already contains
+    /// both.
     ///
     /// # Errors
     /// Returns the errors of [`Node::barrier`] and [`Node::propose`].
@@ -466,12 +494,13 @@ impl Node {
         Ok(())
     }
 
-    /// Proposes `command`, forwarding it to the leader if necessary, and waits until this member has applied it. The
-    /// command is proposed again only when it is certain that the earlier attempt was not applied and never will be.
+    /// Proposes `command` to raft, and waits until this member has applied it. If this member is not the leader, the
+    /// proposal is forwarded to the leader. The method retries the proposal only if it is certain that the earlier
+    /// attempt was not applied and never will be.
     ///
     /// # Errors
-    /// Each [`NodeError`] variant documents whether the command may still be applied. [`NodeError::WaitTimeout`] is
-    /// never returned.
+    /// The documentation of each [`NodeError`] variant says whether the command may still be applied after that error.
+    /// This method never returns [`NodeError::WaitTimeout`].
     pub async fn propose(
         &self,
         command: Command,
@@ -512,9 +541,11 @@ impl Node {
         }
     }
 
-    /// Returns the cluster version that a proposal requires, after waiting up to one election timeout for the cluster
-    /// to reach that version. This is long enough for a new cluster, which raises its version right after startup, but
-    /// not for a rolling upgrade to finish.
+    /// Returns the minimum cluster version that `command` requires. If the cluster's version is still lower, the method
+    /// first waits for it to rise, for at most one election timeout.
+    ///
+    /// That wait is long enough for a new cluster, which raises its version right after it starts. It is not long
+    /// enough for a rolling upgrade to finish.
     async fn await_version(
         &self,
         command: &Command,
@@ -536,7 +567,8 @@ impl Node {
         }
     }
 
-    /// Returns the hash of the replicated state as of log index `index`, if this member applied that entry recently.
+    /// Returns the hash (digest) that the replicated state had after the log entry at `index` was applied. Returns
+    /// `None` unless this member applied that entry recently.
     pub(super) fn digest_at(&self, index: u64) -> Option<u64> {
         self.inner.common.digests.at(index)
     }
@@ -558,7 +590,8 @@ fn permit(semaphore: &Semaphore) -> Result<SemaphorePermit<'_>, NodeError> {
         .map_err(|_| NodeError::TooManyRequests)
 }
 
-/// Awaits `future` until `deadline`, and returns `None` on timeout. The simulated tokio has no `timeout_at`.
+/// Awaits `future` until `deadline`, and returns `None` if the deadline passes first. This function replaces
+/// `tokio::time::timeout_at`, which the simulator's replacement for tokio does not provide.
 async fn timeout_at<T>(deadline: Instant, future: impl Future<Output = T>) -> Option<T> {
     let left = deadline.saturating_duration_since(Instant::now());
     tokio::time::timeout(left, future).await.ok()

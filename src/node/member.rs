@@ -33,40 +33,49 @@ use std::sync::Arc;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 
-/// Capacity of the event loop's queue. While the loop waits for the disk, this many events can be queued; further
-/// client calls are rejected.
+/// Maximum number of events in the event loop's input queue. Events pile up in the queue while the loop waits for the
+/// disk. Once the queue is full, further client calls are rejected.
 const EVENTS_WAITING_MAX: usize = 8192;
 
-/// Maximum number of unacknowledged appends pipelined to one follower.
+/// Maximum number of append messages that the leader may have in flight to one follower without an acknowledgement.
 const INFLIGHT_APPENDS_MAX: usize = 256;
 
-/// Maximum size of uncommitted entries, in bytes. Above it, raft drops proposals until some entries commit.
+/// Maximum total size of the uncommitted log entries, in bytes. While this size is exceeded, raft drops new proposals
+/// until some entries have been committed.
 const UNCOMMITTED_BYTES_MAX: u64 = 64 << 20;
 
-/// Maximum total size of the log entries applied in one batch, in bytes. It keeps a long log replay from delaying raft
-/// ticks.
+/// Maximum total size in bytes of the committed log entries that are applied in one batch. The limit ensures that
+/// replaying a long log does not delay raft's ticks.
 const COMMITTED_BYTES_MAX: u64 = 1 << 20;
 
-/// A started member: its handle, its services and its event loop task.
+/// A member that has been started. It consists of a handle for using the member, the member's services, and the task
+/// that runs its event loop.
 pub struct RunningMember {
-    /// Handle through which the rest of the server uses the member.
+    /// Handle to this member. The rest of the server uses the handle to propose writes and to read the member's state.
     pub node: Node,
-    /// The gRPC service for peers.
+    /// The gRPC service that handles requests from the other members of the cluster.
     pub peers: PeerService,
-    /// Corruption checker, which compares this member's state with that of its peers.
+    /// Background task that detects corruption by comparing this member's state with the states of its peers.
     pub comparison: CorruptionChecker,
-    /// Automatic compactor, which removes history older than the configured retention.
+    /// Background task for automatic compaction. It removes the key history that is older than the configured
+    /// retention.
     pub compaction: AutoCompactor,
     /// The event loop task. It ends on shutdown or on a fatal error.
     pub task: JoinHandle<Result<(), MemberError>>,
 }
 
 impl RunningMember {
-    /// Opens the store and starts the event loop, which runs until `stop` is `true` or its sender is dropped.
+    /// Starts a member: opens its store and spawns its event loop. The loop runs until `stop` becomes `true` or the
+    /// sender of `stop` is dropped.
     ///
-    /// A missing store is created in three cases: the member joins a running cluster, it is the only member, or it
-    /// advertises no client URLs by which peers could recognise it. Any other member without a store must first call
-    /// [`confirm_first_start`](super::confirm_first_start) and then start with [`RunningMember::start_as`].
+    /// If the store does not exist, it is created in three cases:
+    ///
+    /// - The member joins a running cluster.
+    /// - The member is the only one in its cluster.
+    /// - The member advertises no client URLs, so its peers could not recognise it anyway.
+    ///
+    /// Any other member that has no store must first call [`confirm_first_start`](super::confirm_first_start), and must
+    /// then start with [`RunningMember::start_as`].
     ///
     /// # Errors
     /// Returns [`MemberError::Blank`] if the peers must be asked first, [`MemberError::CannotJoin`] if joining fails,
@@ -84,13 +93,15 @@ impl RunningMember {
         RunningMember::start_as(options, config, disk, clock, observer, peer_tls, stop).await
     }
 
-    /// Starts a member like [`RunningMember::start`], but with explicit version settings, which may differ from the
-    /// build's version. Set `is_unknown` if the peers have confirmed that this member has never run before; a missing
-    /// store is then created.
+    /// Starts a member like [`RunningMember::start`], but takes two more settings.
+    ///
+    /// `version_config` sets the version that the member acts as, which may differ from the version of this build.
+    /// `is_unknown` must be true only if the peers have confirmed that this member has never run before. In that case,
+    /// the store is created if it is missing.
     ///
     /// # Errors
-    /// Returns the errors of [`RunningMember::start`], or [`MemberError::Outdated`] if the cluster version is newer than the
-    /// member's.
+    /// Returns the errors of [`RunningMember::start`]. Returns [`MemberError::Outdated`] if the cluster version is
+    /// newer than the member's version.
     pub async fn start_as(
         (version_config, is_unknown): (VersionConfig, bool),
         mut config: Config,
@@ -202,7 +213,8 @@ fn first_view(state: &State, term: u64, storage: &Storage) -> Result<Arc<ReadVie
     }))
 }
 
-/// Builds the in-memory state, including all derived data, from the records (`image`) that were loaded from the store.
+/// Builds the member's in-memory state from `image`, which holds the records that were loaded from the store. Data that
+/// is not stored but derived from those records is rebuilt as well.
 fn restore(storage: &Storage, mut image: StateImage, created: bool) -> Result<State, MemberError> {
     if planted(Bug::EnabledFlagLostOnBoot) {
         image.meta.auth_enabled = false;
@@ -222,8 +234,11 @@ fn restore(storage: &Storage, mut image: StateImage, created: bool) -> Result<St
     Ok(state)
 }
 
-/// Opens or creates the store, and copies the cluster id and member id from it into `config`. A joining member without
-/// a store first gets these ids from its peers.
+/// Opens the member's store, or creates it if it is missing. Then copies the cluster id and the member id from the
+/// store into `config`.
+///
+/// A member that joins a running cluster and has no store yet first fetches both ids from its peers. `is_unknown` is
+/// true if the peers have confirmed that this member has never run before.
 async fn open_or_create_store(
     config: &mut Config,
     version_config: VersionConfig,

@@ -10,8 +10,8 @@ use crate::storage::{CommitCounter, LoadedStore, Storage, StoreIdentity};
 /// Size of redb's cache, in bytes. It is small in simulations, which run many members with small stores in one process.
 const CACHE_BYTES: usize = if cfg!(simulated) { 1 << 20 } else { 32 << 20 };
 
-/// Opens the store and verifies that it has lost no committed transactions. `uses_tls` is whether peer connections use
-/// TLS, and `may_create` is whether a new store may be created.
+/// Opens the member's store, and verifies that the store has not lost any committed transaction. `uses_tls` is true if
+/// connections to peers use TLS. If the store does not exist, it is created only if `may_create` is true.
 pub(super) async fn open(
     config: &Config,
     version_config: VersionConfig,
@@ -29,8 +29,8 @@ pub(super) async fn open(
     open_as(ids, (&members, version), may_create, disk).await
 }
 
-/// Opens the store like `open`, but takes the cluster id, the member id, and the cluster's initial `members` and
-/// `version` as arguments instead of from the configuration.
+/// Opens the store. Unlike `open`, this function does not read the member's configuration. The caller instead passes
+/// the cluster id, the member id, the cluster's initial `members` and the cluster's initial `version`.
 pub(super) async fn open_as(
     (cluster_id, member_id): (u64, u64),
     (members, version): (&[(u64, MemberRecord)], Version),
@@ -65,8 +65,9 @@ pub(super) async fn open_as(
     Ok((storage, loaded, commits))
 }
 
-/// Deliberately planted bug: if a compaction is unfinished at startup, resets the store's revision to that of the
-/// newest key version that survives the compaction.
+/// Implements a deliberately planted bug that loses revisions at startup. The bug acts only if a compaction was
+/// unfinished when the member stopped. It then sets the store's current revision to the revision of the newest key
+/// version that the compaction keeps.
 fn planted_derive_revision_from_live_versions(image: &mut StateImage) {
     let kept = State::restore(image.clone()).image().history;
     if kept.len() < image.history.len() {
@@ -78,8 +79,8 @@ fn planted_derive_revision_from_live_versions(image: &mut StateImage) {
     }
 }
 
-/// Returns the records of the initial members, sorted by id. Every member must compute the same records from its
-/// configuration alone, because it cannot ask its peers yet.
+/// Returns the records of the members that form a new cluster, sorted by member id. Every member must arrive at the
+/// same records from its own configuration alone, because at this point it cannot yet ask its peers.
 pub(super) fn initial_members(
     members: &[ConfigMember],
     uses_tls: bool,

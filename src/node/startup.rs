@@ -13,9 +13,11 @@ use crate::config::Config;
 use crate::planted::{Bug, planted};
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// Tracks whether a starting member has caught up enough to serve from its local state.
+/// Tracks whether a member that has just started has caught up with the cluster far enough to serve requests from its
+/// local state.
 pub(super) struct StartupCatchUp {
-    /// Last log index at start; 0 for a member without data.
+    /// Index of the last entry that was in the raft log when the member started. It is 0 if the member started without
+    /// data.
     log_end: u64,
     has_caught_up: AtomicBool,
 }
@@ -32,7 +34,8 @@ impl StartupCatchUp {
         }
     }
 
-    /// Records that the member has caught up after its start, so that it may serve from its local state from now on.
+    /// Records that the member has caught up with the cluster since it started. From then on, the member may serve
+    /// requests from its local state.
     pub(super) fn finish(&self) {
         self.has_caught_up.store(true, Ordering::Release);
     }
@@ -41,16 +44,20 @@ impl StartupCatchUp {
         self.has_caught_up.load(Ordering::Acquire)
     }
 
-    /// Whether the state snapshot `view` shows that the member has replayed the whole log that it started with, and had
-    /// caught up before. If so, the member may serve without a ReadIndex.
+    /// Whether a restarted member may serve requests without first making a ReadIndex request.
+    ///
+    /// Two conditions must hold in `view`, a snapshot of the member's state. First, the member has applied every entry
+    /// that was in its log at startup. Second, the member has caught up with the cluster at least once in the past.
     pub(super) fn has_replayed(&self, view: &ReadView, config: &Config) -> bool {
         self.log_end > 0 && view.applied_index() >= self.log_end && has_published(view, config)
     }
 }
 
-/// Whether the replicated state contains this member's name and client URLs. A member proposes them only after its
-/// first ReadIndex ([`Node::introduce`](super::Node::introduce)), so their presence proves that it has caught up at
-/// least once.
+/// Whether this member has published its name and client URLs, that is, whether they appear in the replicated state.
+///
+/// A member proposes them only after its first ReadIndex has completed (see
+/// [`Node::introduce`](super::Node::introduce)). If they are present, the member has therefore caught up with the
+/// cluster at least once.
 fn has_published(view: &ReadView, config: &Config) -> bool {
     view.state.member(config.member_id).is_some_and(|own| {
         !own.name.is_empty() && (!own.client_urls.is_empty() || config.advertise_client.is_empty())

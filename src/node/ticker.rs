@@ -27,8 +27,8 @@ impl RaftTicker {
         }
     }
 
-    /// Waits for the next raft tick. Ticks missed while the process was paused are skipped, because a burst of ticks
-    /// would make raft think that the leader has timed out.
+    /// Waits for the next raft tick. If the process was paused, the ticks that it missed are skipped. Delivering them
+    /// in a burst would make raft conclude that the leader has timed out.
     pub(super) async fn tick(&mut self) {
         loop {
             (&mut self.timer).await;

@@ -3,15 +3,16 @@
 use crate::state::State;
 use crate::storage::KvValueReader;
 
-/// A consistent, read-only snapshot of the state and the stored values at one applied index.
+/// A read-only snapshot of a member's data at one applied index. It contains both the in-memory replicated state and
+/// the values in the store, and the two are consistent with each other.
 #[derive(Debug)]
 pub struct ReadView {
-    /// Replicated state as of this snapshot's applied index.
+    /// The replicated state, as it was at the applied index at which this `ReadView` was taken.
     pub state: State,
-    /// Raft term at the time this snapshot was published, for response headers.
+    /// Raft term at the time when this `ReadView` was made available to readers. Responses report it in their headers.
     pub term: u64,
-    /// Reader for the stored values as of this snapshot's applied index. While it is held, the store cannot reuse the
-    /// space of data that has changed since.
+    /// Reader for the values in the store, as they were at the applied index of this `ReadView`. As long as the reader
+    /// exists, the store cannot reuse the space of values that have since been overwritten or deleted.
     pub values: KvValueReader,
 }
 
@@ -22,19 +23,19 @@ impl ReadView {
     }
 }
 
-/// Raft and storage status of a member, as reported by the Status RPC.
+/// Status of a member's raft instance and of its store, as the Status RPC reports it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct NodeStatus {
-    /// The leader's id, 0 if none is known.
+    /// Member id of the current leader, or 0 if no leader is known.
     pub leader: u64,
-    /// Raft term.
+    /// The member's current raft term.
     pub term: u64,
-    /// Last index in the log.
+    /// Index of the last entry in the member's raft log.
     pub last_index: u64,
-    /// Applied index.
+    /// Index of the last log entry that the member has applied.
     pub applied_index: u64,
     /// Size of the store, in bytes.
     pub db_size: u64,
-    /// Number of bytes in the store that hold key-value data, including old versions.
+    /// Number of bytes in the store that are used by keys and values, including the old versions of keys.
     pub db_size_in_use: u64,
 }

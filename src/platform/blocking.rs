@@ -1,6 +1,6 @@
 //! Runs blocking work, mostly disk commits. Password hashing has its own worker pool.
 
-/// Runs `work` and tells the runtime that it blocks the current thread.
+/// Runs `work`, which may block the current thread, and tells the tokio runtime about the blocking.
 ///
 /// In the real build, the other tasks of this worker thread first move to another thread. A simulation has only one
 /// thread, so the work runs inline and takes no virtual time.

@@ -1,7 +1,7 @@
 //! Returns freed memory to the operating system.
 
-/// Returns freed memory to the operating system. Without this call, glibc keeps all free heap memory that lies below
-/// the highest allocation still in use.
+/// Gives freed heap memory back to the operating system. Without this call, glibc keeps all free heap memory at
+/// addresses below the highest allocation that is still in use.
 pub(crate) fn release_memory() {
     #[cfg(all(not(simulated), target_os = "linux", target_env = "gnu"))]
     #[expect(

@@ -4,10 +4,11 @@
 #[cfg(not(simulated))]
 const QUEUED_ITEMS_MAX: usize = 4;
 
-/// Passes each item from `read` to `take`, until `read` returns `None` or `take` fails.
+/// Calls `read` repeatedly to produce items, and passes each item to `take`. Stops when `read` returns `None` or when
+/// `take` fails.
 ///
-/// In the real build, `read` runs on its own thread and stays a few items ahead. A simulation has one thread, so the
-/// two alternate.
+/// In the real build, `read` runs on its own thread and stays a few items ahead of `take`. A simulation has only one
+/// thread, so there `read` and `take` are called in turn.
 ///
 /// # Errors
 /// Returns the first error of `take`.

@@ -21,13 +21,14 @@ pub(super) fn lower_priority() {
 mod linux {
     use std::io;
 
-    /// Nice value of a worker thread. With it, the thread gets about a tenth of a contended CPU, and all of an idle
-    /// one.
+    /// Linux nice value of a worker thread. With this value, a worker gets about a tenth of a CPU that other threads
+    /// also want to use. It still gets all of a CPU that is otherwise idle.
     const NICENESS: i32 = 10;
 
-    /// Scheduler time slice that a worker thread requests, in nanoseconds. This is the longest that Linux grants. Since
-    /// Linux 6.12, a waking thread with a shorter slice preempts the worker instead of waiting for the worker's slice
-    /// to end. Older kernels ignore the value.
+    /// Length of the time slice that a worker thread requests from the Linux scheduler, in nanoseconds. The value is
+    /// the longest slice that Linux grants. A long slice benefits the other threads: since Linux 6.12, a thread with a
+    /// shorter slice preempts the worker as soon as it wakes up, instead of waiting for the worker's slice to end.
+    /// Older kernels ignore the value.
     const TIME_SLICE_NANOS: u64 = 100_000_000;
 
     pub(super) fn lower_priority() -> io::Result<()> {

@@ -26,7 +26,7 @@ impl TrafficCounters {
     }
 }
 
-/// A stream that adds the bytes it reads and writes to a `TrafficCounters` counter.
+/// A stream wrapper that counts the bytes that are read and written. It adds the counts to a shared `TrafficCounters`.
 pub(in crate::platform) struct CountingStream<S> {
     stream: S,
     traffic: Arc<TrafficCounters>,

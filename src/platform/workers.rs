@@ -7,14 +7,14 @@ use std::sync::Arc;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout};
 
-/// Maximum number of waiting callers per worker. A worker finishes about a dozen jobs per second, so a caller beyond
-/// this limit would exceed the seven-second request timeout anyway.
+/// Maximum number of callers that may wait, per worker in the pool. A worker finishes about a dozen jobs per second.
+/// With a longer queue, the last caller would reach the request timeout of seven seconds before its job had finished.
 const WAITING_PER_WORKER_MAX: usize = 64;
 
 /// The reason why a job submitted to a worker pool produced no result.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum WorkerPoolError {
-    /// Too many callers are already waiting.
+    /// The job was rejected, because too many callers are already waiting for a worker.
     #[error("too many requests")]
     TooMany,
     /// The job did not finish before its deadline.
@@ -25,11 +25,12 @@ pub enum WorkerPoolError {
     Died(String),
 }
 
-/// A pool for CPU-heavy jobs such as password hashing. It limits both the running jobs and the waiting callers.
+/// A pool for CPU-heavy jobs such as password hashing. It limits how many jobs run at the same time, and also how many
+/// callers may wait for a free worker.
 pub struct WorkerPool {
-    /// One permit per worker.
+    /// Semaphore that limits how many jobs run at the same time. It has one permit for each worker.
     workers: Arc<Semaphore>,
-    /// One permit per caller, whether its job is running or waiting.
+    /// Semaphore that limits the number of callers. Each caller holds one permit while its job is waiting or running.
     callers: Semaphore,
     threads: imp::WorkerThreads,
 }
@@ -112,8 +113,9 @@ mod imp {
     use std::time::Duration;
     use tokio::runtime::{Builder, Runtime};
 
-    /// Time for which an idle worker thread is kept. A new thread runs at normal priority until it lowers its own, so
-    /// starting one thread per job would delay other threads by milliseconds.
+    /// Time for which an idle worker thread is kept alive. The time is long so that threads are reused. A new thread
+    /// runs at normal priority until it has lowered its own priority. Starting a new thread for every job would
+    /// therefore delay other threads by milliseconds.
     const IDLE_MAX: Duration = Duration::from_secs(3_600);
 
     /// Threads that run only low-priority jobs. They are separate from the runtime's threads, because a thread cannot
@@ -144,7 +146,8 @@ mod imp {
     pub(super) async fn simulate_job_time() {}
 
     impl Drop for WorkerThreads {
-        /// Shuts down without waiting for running jobs, because a runtime must not block inside another runtime.
+        /// Shuts down the runtime of the worker threads without waiting for running jobs. Waiting would block, and
+        /// tokio does not allow that inside another runtime.
         fn drop(&mut self) {
             let placeholder = Err(io::ErrorKind::NotConnected.into());
             if let Ok(threads) = std::mem::replace(&mut self.0, placeholder) {

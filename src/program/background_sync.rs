@@ -11,8 +11,9 @@ use std::time::Duration;
 /// Interval between two background syncs.
 const SYNC_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Runs `work`, which writes files into `directory`, while a background thread periodically syncs those files. Errors
-/// of the background syncs are ignored, because the caller's final sync fails in the same way.
+/// Runs `work`, which writes files into `directory`. Meanwhile, a background thread syncs those files periodically. An
+/// error in a background sync is ignored, because the caller syncs the files once more at the end and gets the same
+/// error then.
 pub(super) fn with_background_sync<T>(directory: &Path, work: impl FnOnce() -> T) -> T {
     thread::scope(|threads| {
         let (stop_sender, stop_receiver) = channel::<()>();

@@ -12,12 +12,13 @@ pub(super) const STORE_FILE: &str = "member.redb";
 /// Permissions of the data directory. Only the owner has access, because the directory holds password hashes.
 const DATA_DIR_MODE: u32 = 0o700;
 
-/// Name of the subdirectory of a data directory in which etcd keeps its data. It is used to detect etcd's data, because
-/// etcd and Gatehouse share the default data directory `default.etcd`.
+/// Name of the subdirectory in which etcd keeps its data, inside its data directory. Gatehouse looks for this
+/// subdirectory to detect a data directory that belongs to etcd. The check is needed because both servers use
+/// `default.etcd` as their default data directory.
 const ETCD_DATA: &str = "member";
 
-/// Rejects a data directory that holds etcd's data, so that a user who migrates from etcd does not silently get an
-/// empty store.
+/// Rejects a data directory that holds etcd's data. Without this check, a user who migrates from etcd would get an
+/// empty store without any warning.
 ///
 /// # Errors
 /// Returns an error of kind `InvalidData` if the directory holds etcd's data and no Gatehouse store.
@@ -34,8 +35,9 @@ pub(super) fn reject_etcd_data_dir(data_dir: &Path) -> io::Result<()> {
     Err(io::Error::new(io::ErrorKind::InvalidData, reason))
 }
 
-/// Returns `path` with `suffix` appended, as a temporary name under which to build the file or directory. Nothing
-/// exists under that name yet, so the caller may safely delete it after a failure.
+/// Returns `path` with `suffix` appended. The caller uses the result as a temporary name while it builds a file or
+/// directory. This function checks that nothing exists under that name yet, so the caller may safely delete the
+/// temporary path after a failure.
 ///
 /// # Errors
 /// Returns an error if the temporary path already exists.

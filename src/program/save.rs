@@ -13,8 +13,9 @@ use std::io::{self, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
 
-/// Creates the backup from a copy of the member's files, which leaves the originals untouched. The backup gets its
-/// final name only when it is complete.
+/// Writes a backup of the member in `data_dir` to `file`. The backup is made from a copy of the member's files, so the
+/// original files are not modified. The backup is written under a temporary name, and is renamed to `file` only when it
+/// is complete.
 pub(super) fn save(
     SnapshotSaveArgs { file, data_dir }: &SnapshotSaveArgs,
 ) -> Result<(), ProgramError> {

@@ -13,8 +13,8 @@ use x509_cert::der::Decode as _;
 
 const YEAR: Duration = Duration::from_secs(365 * 24 * 3600);
 
-/// Returns the self-signed certificate and key for `side`, which is `client` or `peer`. They are generated if they are
-/// missing or expired.
+/// Returns the self-signed certificate and key for one kind of connection. `side` names that kind, and is either
+/// `client` or `peer`. A new certificate and key are generated if the existing ones are missing or have expired.
 ///
 /// # Errors
 /// Returns an error if generating or writing them fails. A write error names the file.
@@ -54,7 +54,8 @@ fn expiry_time(path: &Path) -> Option<Duration> {
     Some(validity.not_after.to_unix_duration())
 }
 
-/// Generates a self-signed certificate and its key, both in PEM format.
+/// Generates a self-signed certificate for `hosts`, and its private key. Both are returned in PEM format. The
+/// certificate is valid between the times `from` and `to`, which are measured from the Unix epoch.
 fn generate(
     hosts: &[String],
     from: Duration,

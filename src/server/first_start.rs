@@ -61,8 +61,11 @@ pub(super) async fn wait_for_peers(
     }
 }
 
-/// Tasks that serve the listeners while a new member waits for its peers. Each task has its own stop signal, because
-/// tasks that share a signal wake in arbitrary order, which would make simulations non-deterministic.
+/// Tasks that answer requests on the listeners while a new member waits for its peers. Each item holds a task's stop
+/// signal and its join handle.
+///
+/// The tasks do not share one stop signal. A shared signal would wake them in arbitrary order, which would make
+/// simulations non-deterministic.
 type TemporaryServers = Vec<(watch::Sender<bool>, JoinHandle<(Listener, bool)>)>;
 
 fn serve_temporarily(

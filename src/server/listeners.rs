@@ -12,11 +12,11 @@ use std::sync::Arc;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
-/// Bound listeners, each with a TLS flag. A listener whose flag is set uses TLS, provided that certificates are
-/// configured.
+/// A list of listeners that are bound to their addresses. Each listener is paired with a flag that says whether it
+/// should use TLS. The flag has an effect only if certificates are configured.
 pub(super) type ListenerList = Vec<(Listener, bool)>;
 
-/// The listeners for gRPC clients, HTTP clients and monitoring.
+/// The member's listeners for gRPC clients, for HTTP clients, and for monitoring.
 pub(super) struct Listeners {
     pub(super) clients: ListenerList,
     pub(super) http: ListenerList,
@@ -91,8 +91,8 @@ pub(super) fn spawn_all<L, F: Future<Output = ()> + Send + 'static>(
         .collect()
 }
 
-/// Binds a listener to each of the `secure` and `plain` addresses. Only the listeners of `secure` are flagged to use
-/// TLS.
+/// Binds a listener to each address in `secure` and in `plain`. The listeners for the `secure` addresses are flagged to
+/// use TLS, and the others are not.
 pub(super) async fn listen_mixed(
     secure: &[SocketAddr],
     plain: &[SocketAddr],

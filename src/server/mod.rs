@@ -47,8 +47,9 @@ pub async fn run_with(
     run_with_wait_callback(config, extras, parts, stop, ready, &|_| ()).await
 }
 
-/// Runs one member like [`run_with`], and reports through `on_wait` while a new member waits for its peers before its
-/// first start. `on_wait` receives a message that names those peers, and an empty string when the wait is over.
+/// Runs one member like [`run_with`], with an additional callback. Before its first start, a new member waits for its
+/// peers. During that wait, `on_wait` is called with a message that names those peers. When the wait is over, it is
+/// called with an empty string.
 ///
 /// # Errors
 /// Returns the errors of [`run`].
@@ -140,9 +141,10 @@ pub async fn run_with_wait_callback(
         .map_err(ServerError::from)
 }
 
-/// Starts the member. A member without data first waits until its peers confirm that it is really new, and not a former
-/// participant that has lost its data. Returns the member and the listeners, or `None` if `stop` was signalled during
-/// that wait.
+/// Starts the member, and returns it together with the listeners.
+///
+/// A member that has no data first waits until its peers confirm that it is really new. Otherwise it could be a former
+/// member that has lost its data. Returns `None` if `stop` is signalled during that wait.
 async fn start_member(
     (version_config, on_wait): (VersionConfig, WaitCallback<'_>),
     config: Config,

@@ -231,8 +231,8 @@ impl State {
     }
 }
 
-/// Planted bug: whether apply skips the permission check and relies on the earlier check by the member that received
-/// the request.
+/// Implements several planted bugs. Returns whether `op` is applied without a permission check. With these bugs, the
+/// server wrongly relies on the earlier check by the member that received the request.
 fn planted_checked_before_apply(op: &Op, caller: &Caller) -> bool {
     let is_data = matches!(op, Op::Put(_) | Op::DeleteRange(_) | Op::Txn(_));
     (is_data && (planted(Bug::StaleMemberCheckA) || planted(Bug::CheckAtApiLayerA)))
@@ -240,7 +240,8 @@ fn planted_checked_before_apply(op: &Op, caller: &Caller) -> bool {
         || (caller.identity == CallerIdentity::Anonymous && planted(Bug::StaleMemberCheckB))
 }
 
-/// Planted bug: whether apply skips the admin check for a compaction, an alarm or a membership change.
+/// Implements a planted bug. Returns whether `op` is applied without checking that its caller is an admin. If the bug
+/// is enabled, this is true for compactions, alarm changes and membership changes.
 fn planted_skips_admin_check(op: &Op) -> bool {
     planted(Bug::MaintenanceUnguardedB) && matches!(op, Op::Compact(_) | Op::Member(_))
 }

@@ -12,18 +12,19 @@ use crate::planted::{Bug, planted};
 pub enum AuthRequirement {
     /// No credential is required. This applies to the calls that a client needs in order to log in.
     Open,
-    /// Any valid credential is required.
+    /// The caller must be authenticated. Any valid credential is enough.
     Known,
     /// The caller needs permission for every key that the call touches.
     Keys,
-    /// The caller must have the role `root`, or be asking about its own user or about a role that it holds.
+    /// The caller may ask about its own user and about the roles that it holds. To ask about any other user or role,
+    /// the caller must have the role `root`.
     Own,
     /// The caller must have the role `root`.
     Admin,
 }
 
-/// A class of callers, such as anonymous callers or admins. An [`AuthRequirement`] gives the same answer for all
-/// callers of one class.
+/// A class of callers, such as anonymous callers or admins. An [`AuthRequirement`] treats all callers of one class
+/// alike: it either allows them all or rejects them all.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CallerClass {
     /// A caller without a token.
@@ -32,8 +33,9 @@ pub enum CallerClass {
     BadToken,
     /// A user without any role.
     Powerless,
-    /// A user without the role `root` who has the permissions that the call needs: on the keys that it touches, or
-    /// because it asks about the user itself or one of the user's roles.
+    /// A user who lacks the role `root`, but who is entitled to make this particular call. For a call on keys, the user
+    /// has permission on all those keys. For a call that reads a user or a role, it is the user's own record or a role
+    /// that the user holds.
     Entitled,
     /// A user with the role `root`.
     Admin,
@@ -109,8 +111,8 @@ pub const CALLS: [(&str, AuthRequirement); 49] = [
 ];
 
 impl AuthRequirement {
-    /// Returns the auth requirement of the RPC named `call`. When this is evaluated in a constant, an RPC that is
-    /// missing from `CALLS` causes a compile error.
+    /// Returns the auth requirement of the RPC named `call`. If this function is evaluated at compile time, a name that
+    /// is missing from `CALLS` causes a compile error.
     ///
     /// # Panics
     /// Panics if the table has no RPC with that name.
@@ -126,8 +128,9 @@ impl AuthRequirement {
         panic!("the RPC is missing from the CALLS table")
     }
 
-    /// Returns whether a caller of the given class meets this requirement, as the result that the server would give.
-    /// The server makes this check before it validates the request itself.
+    /// Returns the result that the server's auth check gives to a caller of the class `caller`, for an RPC with this
+    /// requirement. `Ok` means that the caller is allowed. The server makes the auth check before it validates the
+    /// request itself.
     ///
     /// # Errors
     /// Returns [`ApplyError::UserEmpty`], [`ApplyError::InvalidAuthToken`] or [`ApplyError::PermissionDenied`] if such
@@ -165,8 +168,9 @@ const fn const_str_eq(one: &str, other: &str) -> bool {
 }
 
 impl State {
-    /// Checks the part of an auth requirement that can be decided without looking at the request. If the requirement
-    /// depends on the request's keys, user name or role name, this checks only that the credential is valid.
+    /// Checks the caller against `requirement`, as far as that is possible without looking at the request. Some
+    /// requirements depend on the keys, the user name or the role name in the request. For those requirements, this
+    /// function checks only that the caller's credential is valid.
     ///
     /// # Errors
     /// Returns the errors of [`State::check_identity`] or [`State::check_admin`].

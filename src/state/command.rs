@@ -19,12 +19,14 @@ pub struct Command {
     pub op: Op,
 }
 
-/// The sender of a request: its identity, and the auth revision at which the receiving member looked up its credential.
+/// The sender of a request. It consists of the sender's identity, and the auth revision at which the receiving member
+/// looked up the sender's credential.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Caller {
     /// The identity that the request's credential stands for.
     pub identity: CallerIdentity,
-    /// Auth revision of the state in which the receiving member looked up the credential; 0 for an anonymous caller.
+    /// The auth revision that was current on the receiving member when that member looked up the caller's credential.
+    /// It is 0 for an anonymous caller.
     pub auth_revision: u64,
 }
 
@@ -35,7 +37,8 @@ impl Caller {
         auth_revision: 0,
     };
 
-    /// The caller of log entries that members propose on their own initiative, such as lease expiries.
+    /// The caller that is recorded in log entries which no client requested. A member proposes such entries itself, for
+    /// example to expire a lease.
     pub const INTERNAL: Caller = Caller {
         identity: CallerIdentity::Internal,
         auth_revision: 0,
@@ -49,20 +52,21 @@ pub enum CallerIdentity {
     Anonymous,
     /// A user and the credential it presented. The credential may become invalid before the request is applied.
     User(UserName, Credential),
-    /// A member acting on its own initiative rather than for a client, for example to expire leases or to refresh and
-    /// expire tokens.
+    /// The request comes from a member itself and not from a client. Members make such requests to expire leases, to
+    /// refresh tokens and to expire tokens, for example.
     Internal,
 }
 
 /// The credential that a user presented with a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Credential {
-    /// A simple token: its id, and the user's credential epoch when the token was looked up. The epoch is the auth
-    /// revision from which the user's credentials are valid.
+    /// A simple token. The first field is the token's id. The second field is the user's credential epoch at the time
+    /// when the receiving member looked the token up. The credential epoch is the auth revision from which the user's
+    /// credentials are valid.
     SimpleToken(TokenKey, u64),
-    /// A JWT, with the auth revision from its `revision` claim.
+    /// A JWT. The number is the auth revision in the JWT's `revision` claim.
     Jwt(u64),
-    /// The common name (CN) of a client certificate.
+    /// A client certificate. Its common name (CN) is the name of the user.
     Certificate,
 }
 
@@ -71,7 +75,8 @@ pub enum Credential {
 pub struct TokenKey {
     /// Log index of the login that issued the token.
     pub index: u64,
-    /// SHA-256 of the token's secret random part (a simple token has the form `<random prefix>.<log index>`).
+    /// SHA-256 hash of the token's random prefix. A simple token has the form `<random prefix>.<log index>`, and the
+    /// prefix is its secret part.
     pub prefix_hash: [u8; 32],
 }
 
@@ -92,12 +97,12 @@ pub enum Op {
     LeaseRevoke(i64),
     /// Renews a lease for its full TTL.
     LeaseRenew(i64),
-    /// Expires a lease that was not renewed in time. Holds the lease id and the log index of the last renewal known to
-    /// the proposer. If the lease has been renewed since, the entry has no effect. Clients cannot request this
-    /// operation.
+    /// Expires a lease that was not renewed in time. The first field is the lease id. The second field is the log index
+    /// of the last renewal that the proposing member knew of. If the lease has been renewed after that index, the entry
+    /// has no effect. Clients cannot request this operation.
     LeaseExpire(i64, u64),
-    /// Records the remaining TTL of leases, as pairs of lease id and seconds, so that a later leader can continue the
-    /// countdown. Clients cannot request this operation.
+    /// Records how much of their TTL some leases have left, so that a later leader can continue the countdown. Each
+    /// pair holds a lease id and the remaining seconds. Clients cannot request this operation.
     LeaseCheckpoint(Vec<(i64, i64)>),
     /// Changes the cluster's membership or alarms.
     Member(MemberOp),
@@ -121,18 +126,20 @@ pub enum Op {
     RoleAdd(RoleName),
     /// Deletes a role and revokes it from every user.
     RoleDelete(RoleName),
-    /// Grants a permission to a role. `None` means that the request omitted the permission field. Such a request is
-    /// rejected, but only after the check that the caller is an admin.
+    /// Grants a permission to a role. The permission is `None` if the request omitted that field. Such a request is
+    /// rejected, but the server first checks that the caller is an admin.
     RoleGrantPermission(RoleName, Option<Permission>),
     /// Revokes a role's permission on exactly this key and range end.
     RoleRevokePermission(RoleName, RawRange),
     /// Records that simple tokens have been used, which postpones their expiry. Tokens that no longer exist are
     /// ignored. Clients cannot request this operation.
     TokenRefresh(Vec<TokenKey>),
-    /// Expires idle simple tokens. Each token is listed with its refresh count as the proposer saw it. A token whose
-    /// count has changed since is kept. Clients cannot request this operation.
+    /// Expires idle simple tokens. Each item holds a token's id and the refresh count that the token had when the
+    /// expiry was proposed. A token is kept if its refresh count has changed since then. Clients cannot request this
+    /// operation.
     TokenExpire(Vec<(TokenKey, u64)>),
-    /// A command of etcd's v2 API. That API has separate users, so the command contains its own v2 caller.
+    /// A command of etcd's v2 API. The v2 API has its own users, separate from those of v3, so the command carries its
+    /// own caller.
     V2(Box<v2::Command>),
     /// Raises the cluster version to one that all members support. The version never decreases. Clients cannot request
     /// this operation.
@@ -164,9 +171,9 @@ impl RawRange {
 pub struct Put {
     /// The key, never empty.
     pub key: Bytes,
-    /// The new value; empty with `ignore_value`.
+    /// The new value of the key. It is empty if `ignore_value` is set.
     pub value: Bytes,
-    /// Lease to attach, 0 for none.
+    /// Id of the lease to attach the key to, or 0 for no lease.
     pub lease: i64,
     /// Whether to return the previous key-value pair.
     pub prev_kv: bool,
@@ -325,28 +332,31 @@ pub enum TxnOp {
 /// One comparison of a transaction. A comparison on a range must hold for every key in the range.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Compare {
-    /// Keys to compare. A missing key is treated as having all numeric fields zero, and fails every value comparison.
+    /// The keys to compare. For a key that does not exist, all numeric fields count as zero, and every comparison of
+    /// the value fails.
     pub range: RawRange,
-    /// Required relation between the key's field and the operand.
+    /// The relation, such as "equal" or "greater", that must hold between the key's field and the value in `operand`.
     pub relation: CompareOperator,
     /// The field to compare and the value to compare it with.
     pub operand: CompareOperand,
 }
 
-/// Comparison operator between a key's stored field and the operand.
+/// The operator of a comparison in a transaction. It relates a field of the stored key to the value given in the
+/// request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CompareOperator {
-    /// The key's field must equal the operand.
+    /// The comparison holds if the key's field (such as its version) equals the value given in the request.
     Equal,
-    /// The key's field must be greater than the operand.
+    /// The comparison holds if the key's field (such as its version) is greater than the value given in the request.
     Greater,
-    /// The key's field must be less than the operand.
+    /// The comparison holds if the key's field (such as its version) is less than the value given in the request.
     Less,
-    /// The key's field must differ from the operand.
+    /// The comparison holds if the key's field (such as its version) differs from the value given in the request.
     NotEqual,
 }
 
-/// The field of a key that a transaction's comparison reads, with the value to compare it with.
+/// One operand of a comparison in a transaction. The variant selects which field of the key is compared, and it holds
+/// the value to compare that field with.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum CompareOperand {
     /// Compares the version, the number of puts since the key was created.
@@ -366,27 +376,30 @@ pub enum CompareOperand {
 pub struct Authenticate {
     /// Name of the user who logs in.
     pub user: UserName,
-    /// The user's credential epoch (the auth revision from which its credentials are valid) when the password was
-    /// checked. If the epoch has changed by the time of apply, no token is issued.
+    /// The user's credential epoch at the time when the password was checked. The credential epoch is the auth revision
+    /// from which the user's credentials are valid; a password change, for example, advances it. If the epoch has
+    /// changed by the time this login is applied, no token is issued.
     pub epoch: u64,
     /// Kind of token to issue.
     pub kind: TokenKind,
-    /// SHA-256 of the new token's secret random part (a simple token has the form `<random prefix>.<log index>`).
+    /// SHA-256 hash of the new token's random prefix. A simple token has the form `<random prefix>.<log index>`, and
+    /// the prefix is its secret part.
     pub prefix_hash: [u8; 32],
-    /// Token limits configured on the member that received the login. They are part of the log entry because flags may
-    /// differ between members, but all members must apply the entry identically.
+    /// The token limits that are configured on the member that received the login. The limits are carried in the log
+    /// entry so that all members apply the entry identically, even if their own flags set different limits.
     pub limits: TokenLimits,
 }
 
-/// Limits on the number of live simple tokens. The default is unlimited. It applies to log entries from older server
-/// versions, which carry no limits.
+/// Limits on the number of live simple tokens. The default value imposes no limit. The default is used for log entries
+/// from older server versions, because those entries contain no limits.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct TokenLimits {
-    /// Maximum number of live tokens per user; 0 means no limit. A login that would exceed it evicts the user's token
-    /// whose last refresh is earliest in the log.
+    /// Maximum number of live tokens per user; 0 means no limit. If a login would exceed this limit, the user's least
+    /// recently refreshed token is evicted. The order of refreshes is their order in the raft log.
     pub per_user: u64,
-    /// Maximum number of live tokens of all users together; 0 means no limit. A login that would exceed it is rejected,
-    /// unless the per-user limit evicts one of that user's tokens and so makes space.
+    /// Maximum number of live tokens of all users together; 0 means no limit. A login that would exceed this limit is
+    /// rejected. The exception is a user who is at the per-user limit: the login then evicts one of that user's tokens,
+    /// which makes space for the new token.
     pub total: u64,
 }
 
@@ -413,7 +426,8 @@ pub struct UserAdd {
 /// A permission to read or write a range of keys.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Permission {
-    /// The allowed access. An unknown kind is stored but grants nothing (etcd's `range_perm_cache.go`).
+    /// The access that the permission allows: read, write or both. A kind that the server does not know is stored, but
+    /// it allows nothing. etcd does the same (`range_perm_cache.go`).
     pub kind: PermissionKind,
     /// Keys that the permission covers.
     pub range: RawRange,

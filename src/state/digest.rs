@@ -12,8 +12,9 @@ use super::record::{
     KvRecord, KvRevision, LeaseRecord, MemberRecord, MemberRole, StateMeta, TokenRecord, UserRecord,
 };
 
-/// Returns the new digest (the running hash over all applied log entries) after the entry whose outcome is `applied`.
-/// `meta` must describe the state after that entry, except that `meta.digest` is still the previous digest.
+/// Computes the digest after one more log entry. The digest is a running hash over all applied log entries. `applied`
+/// is the outcome of the new entry. `meta` must be the metadata after that entry, except that `meta.digest` must still
+/// hold the previous digest.
 pub(super) fn of_entry(meta: &StateMeta, applied: &AppliedEntry) -> u64 {
     let mut fingerprint = StateHasher::default();
     fingerprint.number(meta.digest);
@@ -28,7 +29,8 @@ pub(super) fn of_entry(meta: &StateMeta, applied: &AppliedEntry) -> u64 {
     fingerprint.finish()
 }
 
-/// Returns the hash of the auth store: the auth fields of `meta`, then users, roles and tokens in sorted order.
+/// Returns the hash of the auth store. The hash covers the auth fields of `meta`, followed by the users, the roles and
+/// the tokens. Each of those three is hashed in sorted order.
 pub(super) fn of_auth<'a>(
     meta: &StateMeta,
     users: impl ExactSizeIterator<Item = (&'a UserName, &'a UserRecord)>,
@@ -341,8 +343,8 @@ impl StateHasher {
     }
 }
 
-/// Returns the number that stands for `error` in the hash that members compare. Existing numbers must never change; a
-/// new error gets a new number.
+/// Returns the numeric code of `error`. The code goes into the hash of applied log entries, which members compare with
+/// each other. An existing code must therefore never change, and a new error must get a new code.
 fn error_code(error: &ApplyError) -> u8 {
     match error {
         ApplyError::UserEmpty => 0,

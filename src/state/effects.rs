@@ -2,7 +2,8 @@
 
 use super::outcome::{StateEvent, StoreWrite};
 
-/// The store writes and watch events that one log entry produces, both in order. Empty for a rejected entry.
+/// The store writes and the watch events that applying one log entry produces. Each of the two lists is in order. Both
+/// are empty if the entry was rejected.
 #[derive(Debug, Default)]
 pub(super) struct ApplyEffects {
     /// Changes that the store must persist.

@@ -3,7 +3,8 @@
 
 use xxhash_rust::xxh3::Xxh3;
 
-/// Incremental XXH3 hasher with an unambiguous encoding of values.
+/// Incremental XXH3 hasher for the replicated state. It encodes its inputs unambiguously, so that two different
+/// sequences of values never feed it the same bytes.
 #[derive(Default)]
 pub(super) struct StateHasher(Xxh3);
 

@@ -15,7 +15,7 @@ pub(super) enum UpperBound {
 }
 
 impl UpperBound {
-    /// Whether `key` sorts before this bound.
+    /// Whether this upper bound lies above `key`, that is, whether `key` sorts before the bound.
     pub(super) fn is_above(&self, key: &Bytes) -> bool {
         match self {
             UpperBound::Before(end) => key < end,
@@ -23,8 +23,8 @@ impl UpperBound {
         }
     }
 
-    /// Whether an interval that ends at this bound overlaps or directly adjoins a later interval that begins at
-    /// `start`.
+    /// Whether an interval that ends at this bound extends at least up to `start`. If it does, it overlaps or directly
+    /// adjoins a later interval that begins at `start`.
     pub(super) fn reaches(&self, start: &Bytes) -> bool {
         match self {
             UpperBound::Before(end) => start <= end,
@@ -43,8 +43,9 @@ pub(super) struct KeyRange {
 }
 
 impl KeyRange {
-    /// Returns the interval that contains exactly `key`. No key sorts between `key` and `key` followed by a zero byte,
-    /// so single keys need no special case.
+    /// Returns the interval that contains only `key`. The interval starts at `key` and ends just before `key` followed
+    /// by a zero byte. No other key sorts between those two, so other code can treat a single key like any other
+    /// interval.
     pub(super) fn single(key: &Bytes) -> KeyRange {
         let mut successor = Vec::with_capacity(key.len() + 1);
         successor.extend_from_slice(key);
@@ -55,7 +56,7 @@ impl KeyRange {
         }
     }
 
-    /// Planted bug: extends the interval to include its exclusive end key.
+    /// Implements a planted bug: extends the interval so that it includes its end key, which should be excluded.
     pub(super) fn planted_include_end(self) -> KeyRange {
         let end = match self.end {
             UpperBound::Before(end) => KeyRange::single(&end).end,
@@ -109,8 +110,8 @@ impl RawRange {
         self.interval().is_empty()
     }
 
-    /// Returns the interval that a permission on this range grants. Returns `None` for an empty key or an empty range,
-    /// which etcd rejects since 3.5.8.
+    /// Returns the interval of keys to which a permission on this range gives access. Returns `None` if the range's key
+    /// is empty or if the range contains no keys. etcd rejects such permissions since version 3.5.8.
     pub(super) fn granted_interval(&self) -> Option<KeyRange> {
         let interval = self.interval();
         (!self.key.is_empty() && !interval.is_empty()).then_some(interval)

@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 /// Maximum lease TTL in seconds, as in etcd (`server/lease/lessor.go`).
 const TTL_MAX: i64 = 9_000_000_000;
 
-/// All live leases. Clones share structure.
+/// The table of all live leases. Cloning it is cheap, because clones share their data.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct Leases {
     records: OrdMap<i64, LeaseRecord>,

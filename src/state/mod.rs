@@ -58,7 +58,8 @@ use v2::V2State;
 
 pub use crate::deprecated::state::*;
 
-/// The replicated state machine's complete state after one applied log index.
+/// The complete state of the replicated state machine, as it is after the log has been applied up to one particular
+/// index.
 #[derive(Clone, Debug, PartialEq)]
 pub struct State {
     applied_index: u64,
@@ -74,12 +75,14 @@ pub struct State {
 /// The part of a user's record that is needed to check a login.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LoginRecord {
-    /// Hash to compare the password with. If it is empty, no password matches.
+    /// Hash of the user's password, against which the password of a login is checked. If the hash is empty, no password
+    /// matches.
     pub password: PasswordHash,
     /// Whether the user has no password and can authenticate only with a certificate.
     pub no_password: bool,
-    /// The user's credential epoch: the auth revision from which the user's credentials are valid. The login puts it
-    /// into its `Authenticate` log entry, so that apply can detect a password change in between.
+    /// The user's credential epoch, which is the auth revision from which the user's credentials are valid. A login
+    /// copies the epoch into its `Authenticate` log entry. When that entry is applied, a different epoch reveals that
+    /// the password has changed since it was checked.
     pub epoch: u64,
 }
 
@@ -113,13 +116,14 @@ impl State {
         }
     }
 
-    /// Planted bug: every user that also exists in the earlier state `before` gets its outdated cached permissions from
-    /// there.
+    /// Implements a planted bug: restores outdated permissions. `before` is an earlier copy of the state. Each user who
+    /// also exists in `before` gets the cached permissions that the user had there.
     pub(crate) fn planted_keep_stale_permissions(&mut self, before: &State) {
         self.auth.planted_keep_stale_permissions(&before.auth);
     }
 
-    /// Planted bug: clears the cached key permissions of every user. Users with the role `root` keep full access.
+    /// Implements a planted bug: clears the cached key permissions of every user. Users with the role `root` keep full
+    /// access.
     pub(crate) fn planted_clear_permissions(&mut self) {
         self.auth.planted_clear_permissions();
     }
@@ -129,9 +133,11 @@ impl State {
         CompactionSweep::new(&self.kv)
     }
 
-    /// Continues the removal of compacted key versions, examining at most `budget` versions. Returns the revisions of
-    /// the removed versions, oldest first for each key, so that the store can delete them too. The results of reads do
-    /// not change.
+    /// Runs one step of `sweep`, the incremental scan that removes compacted key versions. The step examines at most
+    /// `budget` versions. It does not change the result of any read.
+    ///
+    /// Returns the revisions of the removed versions, so that the store can delete them too. The versions of each key
+    /// are listed oldest first.
     pub(crate) fn sweep(
         &mut self,
         sweep: &mut CompactionSweep,
@@ -140,7 +146,8 @@ impl State {
         sweep.step(&mut self.kv, budget)
     }
 
-    /// Returns the whole state as the records that the store persists, such that `restore(image()) == self`.
+    /// Returns the whole state in the form of the records that the store persists. Passing the result to `restore`
+    /// gives a state that is equal to this one.
     pub fn image(&self) -> StateImage {
         StateImage {
             meta: self.meta(),
@@ -154,8 +161,8 @@ impl State {
         }
     }
 
-    /// Returns the state's metadata: applied index, revisions and running hash. It must be stored atomically with the
-    /// writes of the log entries that led to it.
+    /// Returns the metadata of the state, which includes the applied index, the revisions and the running hash of the
+    /// applied entries. The metadata must be stored in the same transaction as the writes of those entries.
     pub fn meta(&self) -> StateMeta {
         let mut meta = StateMeta {
             applied_index: self.applied_index,
@@ -231,7 +238,7 @@ impl State {
         access.read(range)
     }
 
-    /// Checks that the caller may keep a watch that is already open.
+    /// Checks that the caller is still allowed to use an existing watch on `range`.
     ///
     /// # Errors
     /// Returns [`ApplyError::UserEmpty`] for an anonymous caller, [`ApplyError::InvalidAuthToken`] if the user's
@@ -241,8 +248,9 @@ impl State {
         self.auth.long_running_access(caller)?.read(range)
     }
 
-    /// Checks that a caller may keep waiting for a lock or election. `queue` is the key range that holds one key per
-    /// waiter. The caller must be able to read that range and to write its own `key` in it.
+    /// Checks that a caller may keep waiting to acquire a lock or to win an election of etcd's Election service.
+    /// `queue` is the key range that holds one key for each waiting client, and `key` is the caller's own key in that
+    /// range. The caller needs permission to read `queue` and to write `key`.
     ///
     /// # Errors
     /// Returns the same errors as [`State::permit_open_watch`].
@@ -260,8 +268,10 @@ impl State {
         access.write(&RawRange::single(key))
     }
 
-    /// Checks that the caller of a long-running request, such as a lock wait, is still valid. Returns the same caller
-    /// with a credential that this state accepts for follow-up requests, even if the original token has expired.
+    /// Checks that the caller of a long-running request, such as a wait for a lock, is still authenticated.
+    ///
+    /// Returns a `Caller` for the same user, to be used for the further operations of that request. The current state
+    /// accepts the returned caller's credential even if the original token has expired.
     ///
     /// # Errors
     /// Returns the same errors as [`State::permit_open_watch`], except that key permissions are not checked.
@@ -269,8 +279,8 @@ impl State {
         self.auth.revalidate_caller(caller)
     }
 
-    /// Returns the lease `id` if it exists. If `keys` is set, also returns the attached keys, which requires permission
-    /// to read all of them.
+    /// Returns the lease with this `id`, if it exists. If `keys` is true, the result also lists the keys that are
+    /// attached to the lease. The caller then needs permission to read all of those keys.
     ///
     /// # Errors
     /// Returns the errors of [`State::check_identity`]. With `keys`, also fails if the caller may not read an attached
@@ -334,8 +344,8 @@ impl State {
         self.members.is_removed(id)
     }
 
-    /// Returns all active alarms, each with the member id it was raised for. As in etcd, an alarm can be raised for an
-    /// id that no member has.
+    /// Returns all active alarms. Each alarm is paired with the id of the member for which it was raised. As in etcd,
+    /// that id does not have to belong to an existing member.
     pub fn alarms(&self) -> impl Iterator<Item = (u64, Alarm)> {
         self.members.alarms()
     }
@@ -345,8 +355,10 @@ impl State {
         self.members.get(id)
     }
 
-    /// Runs the permission check `may` on every key attached to lease `id`. The check passes for `root` and for a lease
-    /// without keys, even if the caller's auth revision is stale (`server/etcdserver/v3_server.go`).
+    /// Runs the permission check `may` on every key that is attached to the lease `id`.
+    ///
+    /// The check passes at once if the caller has the role `root` or if the lease has no keys. In those two cases it
+    /// passes even if the caller's auth revision is stale. etcd does the same (`server/etcdserver/v3_server.go`).
     fn permit_attached(
         &self,
         caller: &Caller,
@@ -421,8 +433,9 @@ impl State {
         self.auth.enabled()
     }
 
-    /// Whether permissions on individual keys are irrelevant for `caller`. This is true if the caller may access all
-    /// keys, and also if it is rejected anyway because its credential is missing or invalid.
+    /// Whether permissions on individual keys cannot affect the outcome of a request from `caller`. This is true in two
+    /// cases. Either the caller may access all keys, or the caller is rejected in any case because its credential is
+    /// missing or invalid.
     pub(crate) fn is_unrestricted(&self, caller: &Caller) -> bool {
         self.auth.is_unrestricted(caller).unwrap_or(true)
     }
@@ -442,9 +455,11 @@ impl State {
         self.auth.token(key)
     }
 
-    /// Returns the simple tokens that have not been issued or refreshed after log index `index`, which makes them
-    /// candidates for expiry. The least recently refreshed token comes first. Each comes with the number of times it
-    /// has been refreshed.
+    /// Returns the simple tokens whose last refresh was at or before log index `index`. These tokens are candidates for
+    /// expiry. For a token that has never been refreshed, its login counts as the last refresh.
+    ///
+    /// The least recently refreshed token comes first. Each item holds a token's id and the number of times that the
+    /// token has been refreshed.
     pub fn tokens_refreshed_until(
         &self,
         index: u64,
@@ -458,7 +473,8 @@ impl State {
         self.auth.hash(&self.meta())
     }
 
-    /// Returns a hash of all versions of all keys, including values, up to `revision` (0 means the latest).
+    /// Returns a hash of the key-value history up to `revision`. The hash covers every version of every key, including
+    /// its value. A `revision` of 0 means the latest revision.
     ///
     /// # Errors
     /// Returns [`ApplyError::FutureRevision`] or [`ApplyError::Compacted`] for an unavailable revision, and

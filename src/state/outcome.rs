@@ -7,7 +7,8 @@ use super::v2;
 use super::version::Version;
 use bytes::Bytes;
 
-/// The result, store writes and watch events of one applied log entry.
+/// Everything that applying one log entry produced: the result for the client, the writes for the store, and the events
+/// for watchers.
 #[derive(Clone, Debug, PartialEq)]
 pub struct AppliedEntry {
     /// The entry's log index.
@@ -18,7 +19,7 @@ pub struct AppliedEntry {
     pub result: Result<ApplyResponse, ApplyError>,
     /// Changes that the store must persist, in order.
     pub writes: Vec<StoreWrite>,
-    /// Events for watchers. Key changes and auth changes share this one list, in the order in which they happened.
+    /// Events for watchers, in the order in which they happened. The list contains both key changes and auth changes.
     pub events: Vec<StateEvent>,
 }
 
@@ -33,13 +34,13 @@ pub enum ApplyResponse {
     Txn(TxnResponse),
     /// Response to a login that issued a simple token: the id under which the new token is stored.
     Authenticated(TokenKey),
-    /// The login must be retried, because the user's credentials were invalidated (for example by a password change)
-    /// between the password check and apply. No token was issued.
+    /// Response to a login that must be retried. No token was issued. The user's credentials were invalidated, for
+    /// example by a password change, after the password was checked but before the login's log entry was applied.
     AuthenticateAgain,
     /// Response to any request that returns no data.
     Done,
-    /// Response to a successful login when JWTs are in use. Holds the auth revision that the receiving member must put
-    /// into the JWT that it signs.
+    /// Response to a successful login when the server issues JWTs. The field is an auth revision. The member that
+    /// received the login must put this revision into the JWT that it signs.
     Admitted(u64),
     /// Response to a membership or alarm change: the members after the change, with their ids.
     Members(Vec<(u64, MemberRecord)>),
@@ -47,8 +48,8 @@ pub enum ApplyResponse {
     LeaseGranted(LeaseGrant),
     /// Response to a lease renewal: the full TTL in seconds, or `None` if the lease does not exist.
     LeaseRenewed(Option<i64>),
-    /// Response to a command of the v2 API. A v2 error is carried here and not in `ApplyError`, because v2 has its own
-    /// error codes and texts.
+    /// Response to a command of the v2 API. If the command failed, its error is in this variant and not in an
+    /// `ApplyError`, because the v2 API has its own error codes and texts.
     V2(Result<v2::V2Response, v2::V2Rejection>),
     /// Response to a cluster version change: the cluster version after the change was applied.
     ClusterVersion(Version),
@@ -68,7 +69,7 @@ pub struct DeleteResult {
 pub struct RangeResult {
     /// The key-value pairs, sorted and limited as requested.
     pub kvs: Vec<KeyValue>,
-    /// Whether the range has more key-value pairs than the limit allowed to return.
+    /// Whether the limit cut off the result, so that the range has more key-value pairs than were returned.
     pub more: bool,
     /// Total number of keys in the range, regardless of the limit.
     pub count: i64,
@@ -109,7 +110,7 @@ pub struct KeyValue {
     pub mod_revision: i64,
     /// Number of puts since the key was created.
     pub version: i64,
-    /// Attached lease, 0 for none.
+    /// Id of the lease that the key is attached to, or 0 if the key has no lease.
     pub lease: i64,
 }
 
@@ -121,14 +122,15 @@ pub enum StoreWrite {
     Kv(KvRevision, KvRecord),
     /// Deletes one version of a key, which a compaction has made obsolete.
     KvGone(KvRevision),
-    /// Writes a user, or deletes it (`None`).
+    /// Stores the record of the user with this name. If the record is `None`, the user is deleted from the store.
     User(UserName, Option<UserRecord>),
     /// Writes one database row of a role's permissions, or deletes the row (`None`). The first field is the row's name.
     /// A small role has a single row, named after the role; a large role is split over several rows.
     Role(RoleName, Option<Vec<Permission>>),
-    /// Writes a simple token, or deletes it (`None`).
+    /// Stores the record of the simple token with this id. If the record is `None`, the token is deleted from the
+    /// store.
     Token(TokenKey, Option<TokenRecord>),
-    /// Writes a lease, or deletes it (`None`).
+    /// Stores the record of the lease with this id. If the record is `None`, the lease is deleted from the store.
     Lease(i64, Option<LeaseRecord>),
     /// Writes a member record. Removed members keep a record too.
     Member(u64, MemberRecord),
@@ -141,7 +143,7 @@ pub enum StoreWrite {
 pub enum StateEvent {
     /// A key was written.
     Put(KeyValue),
-    /// A key was deleted, at this revision.
+    /// A key was deleted. The fields are the key and the revision of the deletion.
     Delete(Bytes, i64),
     /// The auth store changed. Open watches must be rechecked against the state after the change.
     AuthChanged,
@@ -157,7 +159,8 @@ pub enum ApplyError {
     /// The caller's token is no longer valid. It expired or was revoked after the receiving member looked it up.
     #[error("invalid auth token")]
     InvalidAuthToken,
-    /// The caller's JWT carries an outdated auth revision: users, roles or permissions have changed since then.
+    /// The caller's JWT carries an outdated auth revision. Users, roles or permissions have changed since the JWT was
+    /// issued.
     #[error("revision of auth store is old")]
     AuthOldRevision,
     /// The caller lacks a required permission.
@@ -196,7 +199,8 @@ pub enum ApplyError {
     /// A login would exceed the limit on the total number of simple tokens.
     #[error("too many requests")]
     TooManyTokens,
-    /// The request would remove the protected `root` user or role, or grant a permission on an empty range.
+    /// The request is one that etcd forbids. Either it would remove the `root` user or the `root` role while they are
+    /// protected, or it would grant a permission on an empty key range.
     #[error("invalid auth management")]
     InvalidAuthMgmt,
     /// RoleGrantPermission was called without a permission.
@@ -235,7 +239,8 @@ pub enum ApplyError {
     /// MemberAdd would exceed the maximum number of learners.
     #[error("too many learner members in cluster")]
     TooManyLearners,
-    /// The membership change is unsafe: afterwards, too few of the voters would have started to form a quorum.
+    /// The membership change was rejected as unsafe. After the change, the voters that have ever started would be too
+    /// few to form a quorum.
     #[error("re-configuration failed due to not enough started members")]
     NotEnoughStarted,
     /// A member's store has reached its size quota.

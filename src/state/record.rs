@@ -28,7 +28,7 @@ pub struct KvRecord {
     pub create_revision: i64,
     /// Number of puts since the key was created; 0 for a tombstone.
     pub version: i64,
-    /// Attached lease, 0 for none.
+    /// Id of the lease that the key is attached to, or 0 if the key has no lease.
     pub lease: i64,
     /// Whether this version marks the key as deleted.
     pub tombstone: bool,
@@ -43,9 +43,9 @@ pub struct UserRecord {
     pub no_password: bool,
     /// The user's roles, sorted by name.
     pub roles: BTreeSet<RoleName>,
-    /// Auth revision after the user's creation.
+    /// The auth revision that resulted from creating the user.
     pub created_revision: u64,
-    /// Auth revision after the last password change.
+    /// The auth revision that resulted from the user's last password change.
     pub password_revision: u64,
 }
 
@@ -54,12 +54,14 @@ pub struct UserRecord {
 pub struct TokenRecord {
     /// The user that the token was issued to.
     pub user: UserName,
-    /// The user's credential epoch when the token was issued. The token is valid only while that epoch is unchanged; a
-    /// password change, for example, advances it.
+    /// The user's credential epoch at the time when the token was issued. The credential epoch is the auth revision
+    /// from which the user's credentials are valid; a password change, for example, advances it. The token is valid
+    /// only while the user still has this epoch.
     pub epoch: u64,
     /// Number of `TokenRefresh` log entries that have postponed the token's expiry.
     pub refresh_count: u64,
-    /// Log index of the token's last refresh, or of its login if it has never been refreshed.
+    /// Log index of the entry that last refreshed the token. If the token has never been refreshed, this is the log
+    /// index of the login that issued it.
     pub refresh_index: u64,
 }
 
@@ -71,12 +73,15 @@ pub struct LeaseRecord {
     /// Remaining TTL in seconds as of the last lease checkpoint, or 0 if there has been no checkpoint since the last
     /// renewal.
     pub remaining_ttl: i64,
-    /// Log index of the lease's last renewal, or of its grant if it has never been renewed.
+    /// Log index of the entry that last renewed the lease. If the lease has never been renewed, this is the log index
+    /// of the entry that granted it.
     pub renewed_index: u64,
 }
 
-/// The stored record of a current or removed member. The id of a removed member is never reused. If an alarm is raised
-/// for an id that was never a member, that id gets a record too, with the role `Removed`.
+/// The stored record of a current or removed member. The id of a removed member is never reused.
+///
+/// An alarm can be raised for an id that never belonged to a member. Such an id also gets a record, with the role
+/// `Removed`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MemberRecord {
     /// Name of the member; empty until the member has started.
@@ -92,8 +97,8 @@ pub struct MemberRecord {
 }
 
 impl MemberRecord {
-    /// Whether two records have the same name or share a peer URL, and so may describe the same member. A member may
-    /// change its name or its URLs, but not both at once.
+    /// Whether the two records have the same member name or have a peer URL in common. If so, they may describe the
+    /// same member. One match is enough, because a member may change either its name or its URLs, but not both at once.
     pub fn shares_name_or_url(&self, other: &MemberRecord) -> bool {
         (!self.name.is_empty() && self.name == other.name)
             || self
@@ -143,8 +148,9 @@ pub struct StateMeta {
     /// Internal counter of auth changes, never shown to clients. It increases whenever the auth revision does, and also
     /// on AuthEnable.
     pub generation: u64,
-    /// Auth revision below which no user's credentials are valid. It is set to the current auth revision by AuthDisable
-    /// and by a restore from a backup.
+    /// Lowest auth revision from which any credential can be valid. Credentials from an earlier auth revision are
+    /// invalid for all users. Disabling auth sets this value to the current auth revision, and so does restoring a
+    /// backup.
     pub epoch_floor: u64,
     /// Running hash over every applied log entry and its outcome. It is equal on all members at the same applied index.
     pub digest: u64,
@@ -153,13 +159,15 @@ pub struct StateMeta {
 }
 
 impl StateMeta {
-    /// Amount added to the auth revision when a backup is restored, to invalidate all earlier credentials. It exceeds
-    /// any realistic number of auth changes that the original cluster made after the backup.
+    /// Amount that is added to the auth revision when a backup is restored, so that all earlier credentials become
+    /// invalid. The original cluster may have made more auth changes after the backup was taken. This amount is larger
+    /// than any realistic number of such changes.
     const RESTORE_REVISION_BUMP: u64 = 1 << 32;
 
-    /// Returns the initial metadata of a cluster that is restored from a backup. All existing credentials become
-    /// invalid. Those issued after the backup was taken must not work in the restored cluster, and older ones may have
-    /// been revoked by changes that the backup lacks.
+    /// Returns the initial metadata for a cluster that is restored from a backup. This metadata makes all existing
+    /// credentials invalid, for two reasons. A credential that was issued after the backup was taken must not work in
+    /// the restored cluster. A credential that was issued before the backup may have been revoked by a change that the
+    /// backup lacks.
     pub(crate) fn restored(self) -> StateMeta {
         let auth_revision = self
             .auth_revision
@@ -192,8 +200,8 @@ impl Default for StateMeta {
     }
 }
 
-/// The whole replicated state as the records that the store persists, without the values of keys. `State::restore`
-/// builds the in-memory state from it.
+/// The whole replicated state, in the form of the records that the store persists. The values of the keys are not
+/// included. `State::restore` builds the in-memory state from these records.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct StateImage {
     /// Applied index, revisions and other metadata.
@@ -209,7 +217,7 @@ pub struct StateImage {
     pub leases: BTreeMap<i64, LeaseRecord>,
     /// Current and removed members by id.
     pub members: BTreeMap<u64, MemberRecord>,
-    /// Every version of every key since the last compaction; values are left empty.
+    /// All versions of all keys that compaction has not removed, by revision. The value in each record is left empty.
     pub history: BTreeMap<KvRevision, KvRecord>,
     /// State of the v2 API. Unlike the v3 keys, v2 keys are included with their values.
     pub v2: v2::V2StateImage,

@@ -19,7 +19,7 @@ pub trait ValueSource {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("value of revision {}.{} cannot be read: {cause}", at.main, at.sub)]
 pub struct ValueError {
-    /// Revision of the value.
+    /// Revision of the value that could not be read.
     pub at: KvRevision,
     /// Error message from the store.
     pub cause: String,
@@ -31,7 +31,7 @@ pub enum ReadError {
     /// The request was rejected, for example for lack of permission.
     #[error(transparent)]
     Refused(#[from] ApplyError),
-    /// The store failed.
+    /// A value could not be read from the store.
     #[error(transparent)]
     Value(#[from] ValueError),
 }

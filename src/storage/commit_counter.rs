@@ -17,12 +17,12 @@ const MAGIC: [u8; 8] = *b"GHCOMMIT";
 /// Format version of the records in the commit counter file.
 const FORMAT: u32 = 1;
 
-/// Offset of the checksum in a commit counter record. It follows the magic bytes, format version, store id and commit
-/// number.
+/// Byte offset of the checksum within a record of the commit counter file. The checksum comes after the magic bytes,
+/// the format version, the store id and the commit number.
 const CHECKSUM_OFFSET: usize = 28;
 
-/// Records the number of the store's latest durable transaction in a separate file, so that a rollback of the store can
-/// be detected.
+/// A counter that records the number of the store's latest durable transaction. It is kept in a file separate from the
+/// store, so that the server can detect a store that has rolled back to an older state.
 #[derive(Debug)]
 pub(crate) struct CommitCounter {
     register: CommitRegister,
@@ -36,22 +36,25 @@ struct CounterRecord {
     number: u64,
 }
 
-/// The result of reading the commit counter.
+/// The result of reading the commit counter file, which records the number of the store's latest durable transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum CounterFileState {
     /// The counter file does not exist.
     Missing,
     Intact(CounterRecord),
-    /// Neither of the two records in the counter file is intact.
+    /// The commit counter file is damaged: it holds two records, and neither of them is intact.
     Damaged,
-    /// A record in the counter file has this format version, which is newer than the supported one.
+    /// A record in the commit counter file has a newer format than this server supports. The field is the record's
+    /// format version.
     NewerFormat(u32),
 }
 
 impl CommitCounter {
-    /// Checks that the store has not lost any transaction that the counter file (`register`) records, then updates the
-    /// counter. Call this after the writes made while opening the store are durable, and before a newly created store
-    /// file is renamed to its final name.
+    /// Opens the commit counter, whose file is `register`. Checks that the `loaded` store contains every transaction
+    /// that the counter records as durable, and then updates the counter.
+    ///
+    /// Call this only after the writes that were made while opening the store are durable. If the store was newly
+    /// created, call this before the store file is renamed to its final name.
     ///
     /// # Errors
     /// Returns [`StorageError::LostCommits`], [`StorageError::LostStore`], [`StorageError::Uncounted`],
@@ -72,10 +75,11 @@ impl CommitCounter {
         Ok(commits)
     }
 
-    /// Records that transaction `number` is durable. The counter is synced in the background.
+    /// Records in the counter file that the database transaction with this `number` is durable. The counter file is
+    /// synced to disk in the background.
     ///
     /// # Errors
-    /// Returns an error if this write or the sync of an earlier one failed.
+    /// Returns an error if writing the counter file fails, or if the background sync of an earlier write has failed.
     pub(crate) fn record(&self, number: u64) -> io::Result<()> {
         self.register.set(self.encode(number))
     }
@@ -126,8 +130,8 @@ fn decode(slot: &CommitRegisterSlot) -> CounterFileState {
     })
 }
 
-/// Decodes the two records (slots) of the counter file and returns the one with the higher commit number. A torn or
-/// corrupt record is ignored.
+/// Decodes the commit counter file, which has two slots with one record each. Returns the record with the higher commit
+/// number. A partly written or corrupt record is ignored.
 fn decode_slots(slots: Option<[CommitRegisterSlot; 2]>) -> CounterFileState {
     let Some([first, second]) = slots else {
         return CounterFileState::Missing;

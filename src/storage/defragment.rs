@@ -14,15 +14,18 @@ use std::sync::{Arc, PoisonError};
 /// A defragmented copy of the store, ready to replace the original.
 pub(crate) struct DefragmentedStore {
     store_file: StoreFile,
-    /// The relocations of large values within the blob file. The rows of the copy refer to the new locations.
+    /// The moves of large values that defragmentation made within the blob file (the separate file for large values).
+    /// The rows of the defragmented store refer to the values at their new locations.
     blobs: BlobChangeSet,
 }
 
 impl Storage {
-    /// Copies all rows into the empty `backend`, verifying each one, and syncs the copy.
+    /// Writes a defragmented copy of the store to `backend`, which must be empty. Every row is verified as it is
+    /// copied, and the copy is then synced.
     ///
-    /// The copy has the same transaction number as the original. The write-ahead log (journal) is therefore valid for
-    /// both, as long as nothing is written before [`Storage::switch_to`].
+    /// The copy has the same latest transaction number as the original store. The write-ahead log (journal) is
+    /// therefore valid for both the original and the copy. This holds only if nothing is written between this call and
+    /// [`Storage::switch_to`].
     ///
     /// # Errors
     /// May return any [`StorageError`]. The original store remains usable, except after [`StorageError::Corrupt`].
@@ -62,7 +65,8 @@ impl Storage {
         })
     }
 
-    /// Makes `defragmented` the current store. Existing readers continue on the old file and keep it open.
+    /// Replaces the current database file with the `defragmented` copy. Readers that already exist continue to read the
+    /// old file, and they keep that file open.
     pub(crate) fn switch_to(&self, defragmented: DefragmentedStore) {
         let new = Arc::new(defragmented.store_file);
         // Unapplied entries may have moved. Drop their known locations, so that applying them writes their values
@@ -79,13 +83,14 @@ impl Storage {
         drop(old);
     }
 
-    /// Returns whether much of the file of large values (the blob file) is free space.
+    /// Returns whether a large part of the blob file is unused space. The blob file is the separate file that holds the
+    /// large values.
     pub(crate) fn has_large_gaps(&self) -> bool {
         self.shared.blobs.has_large_gaps()
     }
 
-    /// Shortens the file of large values (the blob file) by the free space at its end. Space that open readers still
-    /// use is kept.
+    /// Shrinks the blob file, which holds the large values, by cutting off the free space at its end. Space that an
+    /// open reader still uses is not cut off.
     ///
     /// # Errors
     /// Returns [`StorageError::Failed`] on a disk error.

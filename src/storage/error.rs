@@ -28,7 +28,8 @@ pub enum StorageError {
         /// The newest format version that this server reads.
         known: u32,
     },
-    /// The store has a newer format than this version supports, and records which server version wrote it.
+    /// The store has a newer format than this server supports. The store also records the version of the server that
+    /// wrote it, so the error can name that version.
     #[error(
         "the store has format {found} and was written by server version {writer}; this is version {}, which reads \
          formats up to {known}: install the version that wrote the store, or a later one",
@@ -82,7 +83,7 @@ pub enum StorageError {
         /// Number of missing commits.
         missing: u64,
     },
-    /// The store is missing, although the commit counter shows that it existed.
+    /// The store is missing, although the commit counter file shows that a store existed.
     #[error(
         "the store is missing, although {commits} commits were durable. This member has lost acknowledged writes: \
          restore the store, or {REPLACE}"
@@ -97,7 +98,7 @@ pub enum StorageError {
          restore it, or {REPLACE}"
     )]
     Uncounted {
-        /// State of the counter file: "missing" or "damaged".
+        /// The problem with the commit counter file: either "missing" or "damaged".
         what: &'static str,
     },
     /// The write-ahead log (journal) does not match the store: it is missing, older, newer or from another store.
@@ -106,7 +107,7 @@ pub enum StorageError {
          from both. Restore both files from the same point in time, or {REPLACE}"
     )]
     OtherJournal {
-        /// Phrase that describes the journal relative to the store, such as "is older than".
+        /// Words that the error message inserts between "the journal" and "the store", such as "is older than".
         how: &'static str,
     },
     /// The blob file, which holds large values, is damaged or older than the store.

@@ -23,10 +23,12 @@ use redb::{
 };
 use std::collections::BTreeMap;
 
-/// The cluster and member that a store is expected to belong to, and the initial contents to write if the store is new.
+/// The cluster and the member that a store is expected to belong to. It also holds the initial contents to write if the
+/// store is new.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct StoreIdentity<'a> {
-    /// Cluster id, or 0 for a member that joined an existing cluster and so reads the id from its store.
+    /// Id of the cluster that the store is expected to belong to. It is 0 if the member joined an existing cluster.
+    /// Such a member reads the cluster id from its store.
     pub(crate) cluster_id: u64,
     /// Member id.
     pub(crate) member_id: u64,
@@ -36,7 +38,7 @@ pub(crate) struct StoreIdentity<'a> {
     /// The initial cluster version, written to a new store.
     pub(crate) version: Version,
     /// Whether a new store may be created. This is false until the peers have confirmed that this member has never run
-    /// before, and so has not lost an earlier store.
+    /// before. That confirmation rules out that the member had a store earlier and lost it.
     pub(crate) may_create: bool,
     /// Store id to use if the store is created. It must be unique among all stores.
     pub(crate) new_store_id: u64,
@@ -49,7 +51,7 @@ pub(crate) struct LoadedStore {
     pub(crate) cluster_id: u64,
     /// Id of the member that owns the store.
     pub(crate) member_id: u64,
-    /// The replicated state, without values.
+    /// The replicated state. The values of the keys are not included.
     pub(crate) image: StateImage,
     /// Term, vote and commit index.
     pub(crate) hard_state: HardState,
@@ -59,8 +61,10 @@ pub(crate) struct LoadedStore {
     pub(crate) first_index: u64,
     /// Last index of the log, or `first_index - 1` if the log is empty.
     pub(crate) last_index: u64,
-    /// Pairs of `(first log index, term)`, one for each term in the log, in order. If the log has been truncated, the
-    /// first pair describes the entry just before `first_index`, as if its term began there.
+    /// The index at which each term of the raft log starts, as `(first log index, term)` pairs in log order.
+    ///
+    /// If the start of the log has been truncated, the first pair holds the index and term of the last removed entry.
+    /// That index is `first_index - 1`, even if the term really started earlier.
     pub(crate) terms: Vec<(u64, u64)>,
     /// Approximate total size in bytes of the raft log's entries.
     pub(crate) log_size: LogSize,
@@ -68,11 +72,11 @@ pub(crate) struct LoadedStore {
     pub(crate) store_id: u64,
     /// Sequence number of the store's latest database transaction. This is not raft's commit index.
     pub(crate) commit: u64,
-    /// Sequence number of the latest database transaction found in the store or its write-ahead log (journal) at
-    /// startup. It excludes the transaction that opening the store itself commits.
+    /// Sequence number of the latest database transaction that was found at startup, either in the store or in its
+    /// write-ahead log (journal). Opening the store commits one more transaction, which this number does not count.
     pub(crate) recovered_commit: u64,
-    /// Whether the store had to be created although a write-ahead log (journal) with earlier writes exists. This means
-    /// that the previous store file was lost.
+    /// Whether a write-ahead log (journal) with earlier writes was found without its store, so that a new store had to
+    /// be created. This means that the previous store file was lost.
     pub(crate) has_orphaned_journal: bool,
     /// Whether the store did not exist and was created while opening.
     pub(crate) created: bool,
@@ -80,40 +84,47 @@ pub(crate) struct LoadedStore {
     pub(super) kv_bytes: u64,
 }
 
-/// The transaction numbers and related facts that a store records about its own progress. They determine whether a
-/// write-ahead log (journal) belongs to the store, and which of its records must be replayed.
+/// A store's record of how far it has committed and synced its database transactions. The record is used for two
+/// decisions when the store is opened: whether a write-ahead log (journal) belongs to this store, and which records of
+/// that journal must be replayed.
 #[derive(Clone, Copy)]
 pub(super) struct StorePosition {
     pub(super) store_id: u64,
     /// Sequence number of the store's latest database transaction, or 0 for a new store.
     pub(super) commit: u64,
-    /// Sequence number of the transaction at which the store was last synced. Each such sync starts a new generation of
-    /// the write-ahead log, which is identified by this number.
+    /// Sequence number of the database transaction at which the store was last synced to disk. Every such sync starts a
+    /// new run of records in the write-ahead log. That run is called a generation, and this number identifies it.
     pub(super) generation: u64,
-    /// Sequence number of the transaction that the write-ahead log (journal) must at least have reached, or 0 if the
-    /// store does not record it.
+    /// Sequence number of a database transaction that the write-ahead log (journal) is known to have reached. A journal
+    /// that ends before this transaction is an outdated copy. The value is 0 if the store does not record this number.
     pub(super) journaled: u64,
-    /// The last large value written before the store was synced. If the blob file lacks this value, that file is an
-    /// outdated copy.
+    /// Location of the last large value (blob) that was written before the store was last synced. Large values are kept
+    /// in a separate file. If that file lacks this value, the file is an outdated copy.
     pub(super) last_synced_blob: Option<BlobRef>,
 }
 
 impl StorePosition {
-    /// Returns whether the store has up-to-date records of what its write-ahead log and its blob file must contain. It
-    /// has not if it was last synced by an older server version, which does not update `journaled`.
+    /// Returns whether the store has up-to-date information about its two side files: the write-ahead log (journal) and
+    /// the file of large values. That information says what each file must at least contain.
+    ///
+    /// Returns `false` if the store was last synced by an older server version, because older versions do not update
+    /// `journaled`.
     fn tracks_side_files(self) -> bool {
         self.journaled >= self.generation.max(1)
     }
 
-    /// Returns whether a write-ahead log (journal) can belong to this store. `newest` is the latest transaction in that
-    /// journal. `has_generation` is whether the journal contains a record or marker of the generation that the store's
-    /// last sync started.
+    /// Returns whether a write-ahead log (journal) can belong to this store.
+    ///
+    /// `newest` is the sequence number of the latest transaction in the journal. `has_generation` says whether the
+    /// journal contains a record or marker of the store's current generation. A generation is the run of journal
+    /// records that begins when the store is synced.
     pub(super) fn accepts_journal(self, has_generation: bool, newest: u64) -> bool {
         !self.tracks_side_files() || has_generation && newest >= self.journaled
     }
 }
 
-/// Checks that the store has a supported format and belongs to this member, and reads its transaction numbers.
+/// Reads how far the store has committed and synced its database transactions. First checks that the store has a
+/// supported format and belongs to this member.
 pub(super) fn read_position(
     database: &Database,
     identity: &StoreIdentity<'_>,
@@ -161,8 +172,11 @@ pub(super) fn last_index(database: &Database) -> Result<u64, StorageError> {
     }
 }
 
-/// Reads the whole store and checks its consistency. Values and log entries are not kept in memory. Also returns the
-/// locations of all large values (blobs) that the store refers to; their contents are not read.
+/// Reads the whole store and checks its consistency. The values of keys and the raft log entries are not kept in
+/// memory.
+///
+/// Returns the loaded state, and the locations of all large values (blobs) that the store refers to. The large values
+/// themselves are not read.
 pub(super) fn load(
     database: &Database,
     recovered_commit: u64,
@@ -203,7 +217,7 @@ pub(super) fn load(
     Ok((loaded, used))
 }
 
-/// Checks that the applied index and term are consistent with the commit index and the log.
+/// Checks that the stored applied index and applied term are consistent with raft's commit index and with the raft log.
 fn check_indices(loaded: &LoadedStore) -> Result<(), StorageError> {
     let (first, last) = (loaded.first_index, loaded.last_index);
     let commit = loaded.hard_state.commit;
@@ -238,8 +252,9 @@ fn check_indices(loaded: &LoadedStore) -> Result<(), StorageError> {
     }
 }
 
-/// Checks that the key history has no gaps. Every revision after the compacted one, up to the current one, must have
-/// changes with consecutive sub-revisions from 0. No change may be newer than the current revision.
+/// Checks that the stored key history has no gaps. Every revision above the compacted revision and up to the current
+/// revision must have at least one change. The changes within a revision must have the sub-revisions 0, 1, 2 and so on.
+/// No change may be newer than the current revision.
 fn check_history(image: &StateImage) -> Result<(), StorageError> {
     let mut revisions = RevisionSequence::after(image.meta.compact_revision);
     let revision_keys = image.history.keys();
@@ -255,13 +270,15 @@ fn check_history(image: &StateImage) -> Result<(), StorageError> {
     Ok(())
 }
 
-/// Validator that is fed the revisions of stored key changes in order, and checks that none is missing.
+/// Checks the stored key history for gaps. It is given the revision of each stored key change in order, and it reports
+/// an error if a change is missing.
 pub(super) struct RevisionSequence {
     expected: KvRevision,
 }
 
 impl RevisionSequence {
-    /// Creates a validator that expects the first revision above `compacted` next.
+    /// Creates a checker for a history that was compacted at revision `compacted`. The checker expects the next change
+    /// to have the first revision above `compacted`.
     pub(super) fn after(compacted: i64) -> RevisionSequence {
         // Revision 1 is the empty store and has no changes.
         let main = compacted.max(1) + 1;
@@ -301,9 +318,10 @@ impl RevisionSequence {
 
 /// Rejects a store that has an unsupported format or belongs to another cluster or member.
 ///
-/// The expected ids are computed from the command-line flags, as for a new cluster. They stop matching the stored ids
-/// when the flags are updated for added or moved members. In that case, the store is still accepted if its member has
-/// the configured name or one of the configured peer URLs.
+/// The expected cluster id and member id are computed from the command-line flags, in the same way as for a new
+/// cluster. An operator may update those flags after members have been added or moved. The computed ids then no longer
+/// match the stored ids. In that case, the store is still accepted if the member recorded in it has the configured name
+/// or one of the configured peer URLs.
 fn check_identity(
     store: &ReadTransaction,
     meta: &MetaTable,
@@ -351,8 +369,8 @@ fn check_identity(
 /// The first log index of each term, as `(index, term)` pairs.
 type TermStarts = Vec<(u64, u64)>;
 
-/// Scans the log for its last index, its size and the start of each term, so that raft's term lookups never need the
-/// disk.
+/// Scans the raft log. Returns the last index, the index at which each term starts, and the size of the log. The term
+/// starts are kept in memory, so that raft can look up the term of an entry without reading the disk.
 fn scan_log(
     store: &ReadTransaction,
     first_index: u64,
@@ -392,8 +410,8 @@ fn scan_log(
     Ok((last_index, terms, size))
 }
 
-/// Returns the locations of the large values (blobs) that belong to a snapshot which is being received but is not
-/// installed yet.
+/// Returns the locations of the large values (blobs) of a staged snapshot. A staged snapshot is one that the member is
+/// receiving and has not installed yet.
 fn staged_blobs(store: &ReadTransaction) -> Result<Vec<BlobRef>, StorageError> {
     match store.open_table(KV_STAGED) {
         Err(TableError::TableDoesNotExist(_)) => Ok(Vec::new()),
@@ -415,8 +433,8 @@ pub(super) fn blobs_in<K: RowKey>(
     Ok(blobs)
 }
 
-/// Reads the replicated state, and the total size in bytes of all stored key versions. The locations of their large
-/// values (blobs) are appended to `used`.
+/// Reads the replicated state from `store`. Returns the state, and the total size in bytes of all stored key versions.
+/// Large values (blobs) are kept in a separate file; the location of each one is appended to `used`.
 pub(super) fn stored_image(
     store: &ReadTransaction,
     used: &mut Vec<BlobRef>,
@@ -451,8 +469,8 @@ impl TableSource for WriteTransaction {
     }
 }
 
-/// Reads the replicated state except for the history of keys. The result takes its metadata from `meta` and not from
-/// the store.
+/// Reads the replicated state from `store`, but leaves out the versions of the keys. The state's metadata is not read
+/// from the store either: the result contains the given `meta`.
 pub(super) fn load_without_versions(
     store: &impl TableSource,
     meta: StateMeta,
@@ -485,8 +503,8 @@ pub(super) fn load_without_versions(
     Ok(image)
 }
 
-/// Reads the replicated state like [`stored_image`], but the result takes its metadata from `meta` and not from the
-/// store.
+/// Reads the replicated state in the same way as [`stored_image`], except for the state's metadata. The metadata is not
+/// read from the store: the result contains the given `meta`.
 pub(super) fn load_image(
     store: &impl TableSource,
     meta: StateMeta,
@@ -524,7 +542,7 @@ pub(super) fn members(
     Ok(members)
 }
 
-/// Reads the data of the v2 API, which is empty if the table does not exist.
+/// Reads the stored state of the v2 API. Returns an empty state if the store has no v2 table.
 fn v2_image(store: &impl TableSource) -> Result<v2::V2StateImage, StorageError> {
     let mut image = v2::V2StateImage::default();
     if matches!(store.open(V2), Err(TableError::TableDoesNotExist(_))) {
@@ -594,8 +612,8 @@ impl MetaTable {
         Ok(u64::from_be_bytes(self.fixed(key)?))
     }
 
-    /// Reads the location of the last large value written before the store was synced. A blob file that lacks this
-    /// value is an outdated copy.
+    /// Reads the location of the last large value (blob) that was written before the store was last synced. Large
+    /// values are kept in a separate file. If that file lacks this value, the file is an outdated copy.
     fn last_synced_blob(&self) -> Result<Option<BlobRef>, StorageError> {
         match self.0.get(BLOBS_KEY)? {
             Some(_) => Ok(split(&self.row(BLOBS_KEY)?)?.0),

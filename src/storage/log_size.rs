@@ -3,17 +3,21 @@
 
 use std::collections::VecDeque;
 
-/// Minimum growth of the raft log, in bytes, before its cumulative size is sampled again.
+/// Number of bytes by which the raft log must grow before `LogSize` records another sample of the log's cumulative
+/// size.
 const SAMPLE_BYTES: u64 = 1 << 20;
 
-/// Approximate size of the raft log in bytes, tracked with one sample per megabyte.
+/// Tracks the approximate size of the raft log in bytes. Instead of the size of every entry, it records the log's
+/// cumulative size about once per megabyte.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct LogSize {
-    /// Total bytes of all entries counted so far, including truncated ones.
+    /// Total size in bytes of all log entries that have been added so far. It includes the entries that have since been
+    /// truncated.
     total: u64,
-    /// Bytes of the entries that have been truncated.
+    /// Total size in bytes of the entries that have been removed from the start of the raft log.
     truncated: u64,
-    /// Samples of the cumulative log size: pairs of a log index and the value of `total` at that index.
+    /// Samples of the raft log's cumulative size. Each sample holds a log index, and the total size in bytes of all
+    /// entries up to and including that index.
     samples: VecDeque<(u64, u64)>,
 }
 
@@ -23,8 +27,8 @@ impl LogSize {
         self.total - self.truncated
     }
 
-    /// Accounts for a new log entry of `bytes` bytes at `index`. Any existing entries from `index` on are treated as
-    /// overwritten.
+    /// Adds a new log entry to the tracked size. The entry is at `index` and is `bytes` bytes long. If the log already
+    /// has entries at or after `index`, they are treated as overwritten.
     pub(crate) fn add(&mut self, index: u64, bytes: usize) {
         while self
             .samples
@@ -39,7 +43,8 @@ impl LogSize {
         }
     }
 
-    /// Returns the value of `total` at the last sample.
+    /// Returns the cumulative size of the raft log, in bytes, that the most recent sample recorded. If there is no
+    /// sample, returns the size of the truncated entries.
     fn last_sample_bytes(&self) -> u64 {
         self.samples
             .back()
@@ -53,8 +58,11 @@ impl LogSize {
         }
     }
 
-    /// Returns the first log index to keep so that at most `bytes` bytes of log remain after truncation. Returns 0 if
-    /// the log is already small enough, or if no sampled index would make it so.
+    /// Returns the index at which to truncate the raft log so that at most `bytes` bytes of entries remain. The entry
+    /// at that index is the first one to keep.
+    ///
+    /// Returns 0 if the log is already small enough. Also returns 0 if none of the recorded size samples gives a
+    /// suitable index.
     pub(crate) fn first_within(&self, bytes: u64) -> u64 {
         if self.bytes() <= bytes {
             return 0;

@@ -58,8 +58,8 @@ pub use crate::deprecated::storage::*;
 /// Handle to a member's open store. Clones refer to the same store.
 #[derive(Clone)]
 pub(crate) struct Storage {
-    /// Guard that syncs the file of large values (the blob file) when it is dropped. It is the first field, so that it
-    /// is dropped before the database.
+    /// Guard that syncs the blob file, which holds the large values, when the guard is dropped. The guard is the first
+    /// field of the struct, so that it is dropped before the database.
     _close_guard: Arc<BlobCloseGuard>,
     /// The open database file. Defragmentation replaces it.
     store_file: Arc<Mutex<Arc<StoreFile>>>,
@@ -70,8 +70,9 @@ pub(crate) struct Storage {
 }
 
 impl Storage {
-    /// Opens the store, replays the write-ahead log (`journal`) and loads the state without the values of keys. A new
-    /// store is initialised with `identity`. The writes made while opening become durable only with the next disk sync.
+    /// Opens the store, replays its write-ahead log (`journal`) and loads the replicated state. The values of the keys
+    /// are not loaded. If the store is new, it is initialised from `identity`. The writes that this function makes
+    /// become durable only with the next disk sync.
     ///
     /// Every page and row is verified, so this takes as long as reading the whole file.
     ///
@@ -79,9 +80,10 @@ impl Storage {
     /// - [`StorageError::OlderFormat`] or [`StorageError::NewerFormat`] if the format is not supported.
     /// - [`StorageError::ForeignCluster`] or [`StorageError::ForeignMember`] if the store belongs to another cluster or
     ///   member.
-    /// - [`StorageError::Unclaimed`] if the store is new and `identity` has no cluster id or does not allow creating it
-    ///   yet.
-    /// - [`StorageError::OtherJournal`] or [`StorageError::OtherBlobs`] if the files are from different points in time.
+    /// - [`StorageError::Unclaimed`] if the store is new but cannot be initialised. This happens if `identity` has no
+    ///   cluster id, or if `identity` does not allow creating a store yet.
+    /// - [`StorageError::OtherJournal`] or [`StorageError::OtherBlobs`] if the journal or the file of large values is
+    ///   from a different point in time than the store.
     /// - [`StorageError::Corrupt`] if the store is inconsistent.
     /// - [`StorageError::Failed`] on a disk error.
     pub(crate) fn open(
@@ -174,7 +176,8 @@ impl Storage {
         })
     }
 
-    /// Reads the log entries in `[low, high)` in order, as many as fit in `max_bytes` but at least one.
+    /// Reads the raft log entries with indices in `[low, high)`, in order. Returns as many entries as fit in
+    /// `max_bytes`, but always at least one.
     ///
     /// # Errors
     /// Returns [`StorageError::Corrupt`] if an entry is missing or unreadable, and [`StorageError::Failed`] on a disk

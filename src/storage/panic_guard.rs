@@ -8,8 +8,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use tokio::sync::Notify;
 
-/// Failure state of the store: whether it is poisoned (unusable, for example after a panic in redb), and any read error
-/// that has been reported. Clones share the state.
+/// Shared record of the store's failures. It tracks two things:
+///
+/// - Whether the store is poisoned, which means that it must not be used any more. A panic in redb poisons the store.
+/// - The error of a failed read, if a reader has reported one.
+///
+/// All clones share the same record.
 #[derive(Clone, Debug, Default)]
 pub(super) struct StoreHealth(Arc<StoreHealthInner>);
 
@@ -23,11 +27,14 @@ struct StoreHealthInner {
 }
 
 impl StoreHealth {
-    /// Runs `work` on the database and catches a panic. After a panic, all later calls fail: redb's locks may be
-    /// poisoned, its write transaction may stay open forever, and its writes cannot be trusted.
+    /// Runs `work`, which accesses the redb database, and turns a panic into an error.
+    ///
+    /// A panic also poisons the store, so that all later calls fail. The reason is that redb is unreliable after a
+    /// panic. Its locks may be poisoned, its write transaction may stay open forever, and its writes cannot be trusted.
     ///
     /// # Errors
-    /// Returns the error of `work`, or [`StorageError::Corrupt`] if it panics or the store is already poisoned.
+    /// Returns the error of `work` if `work` fails. Returns [`StorageError::Corrupt`] if `work` panics, or if the store
+    /// is already poisoned.
     pub(super) fn guard<T>(
         &self,
         work: impl FnOnce() -> Result<T, StorageError>,
@@ -46,7 +53,8 @@ impl StoreHealth {
         })
     }
 
-    /// Poisons the store, so that nothing more is read from the database or written to its file.
+    /// Marks the store as poisoned, which means unusable. Afterwards, nothing more is read from the database or written
+    /// to its file.
     pub(super) fn poison(&self) {
         self.0.poisoned.store(true, Ordering::Release);
     }
@@ -56,7 +64,8 @@ impl StoreHealth {
         self.0.poisoned.load(Ordering::Acquire)
     }
 
-    /// Reports a failed read of the store to the task that can stop the member. Only the first failure is kept.
+    /// Reports a failed read of the store, and wakes the task that stops the member on such failures. If an earlier
+    /// failure is still waiting for that task, the new one is discarded.
     pub(super) fn report(&self, failure: StorageError) {
         self.failure().get_or_insert(failure);
         self.0.reported.notify_one();
@@ -88,7 +97,7 @@ impl<T> PanicGuard<T> {
         PanicGuard(Some(inner))
     }
 
-    /// Unwraps the value, so that its drop is no longer guarded.
+    /// Returns the wrapped value. A panic while that value is dropped is then no longer caught.
     pub(super) fn into_inner(mut self) -> T {
         self.0.take().expect("only `into_inner` takes the value")
     }

@@ -13,18 +13,21 @@ use redb::{ReadOnlyTable, ReadableDatabase as _, ReadableTable};
 use std::fmt;
 use std::sync::Arc;
 
-/// Read-only snapshot of the `kv` table and of the large values that it refers to, as of one redb read transaction.
+/// Read-only snapshot of the `kv` table, backed by one redb read transaction. It also gives access to the large values
+/// that the table's rows keep in the blob file.
 pub(super) struct KvTableView {
     rows: PanicGuard<ReadOnlyTable<(i64, i64), &'static [u8]>>,
     blobs: BlobReader,
-    /// Keeps the database open, because closing it would end the read transaction. The field is declared last, so that
-    /// it is dropped last.
+    /// Keeps the redb database open, because closing the database would end this snapshot's read transaction. Rust
+    /// drops fields in the order of their declaration, so this field must be the last one.
     _store_file: Arc<StoreFile>,
 }
 
 impl KvTableView {
-    /// Opens the `kv` table as of the latest store transaction. Obtain `blobs` before this call, so that the large
-    /// values which the table refers to are not overwritten.
+    /// Opens a read-only snapshot of the `kv` table, as the latest store transaction left it.
+    ///
+    /// Create the reader `blobs` before calling this function. The table refers to large values in the blob file, and
+    /// that reader keeps them from being overwritten.
     pub(super) fn open(
         store_file: Arc<StoreFile>,
         blobs: BlobReader,
@@ -38,10 +41,12 @@ impl KvTableView {
     }
 }
 
-/// Reads the values of key versions as of one applied index. The effects of log entries applied later are not visible.
+/// Reads the values of keys as they were at one applied index. The reader does not see the effects of log entries that
+/// are applied after that index.
 pub struct KvValueReader {
     stored: Arc<KvTableView>,
-    /// Key versions that are still in the write buffer. They are newer than the table snapshot in `stored`.
+    /// Key versions that are still in the in-memory write buffer. They are newer than the snapshot of the `kv` table in
+    /// the field `stored`.
     buffered: OrdMap<KvRevision, KvRecord>,
     health: StoreHealth,
 }
@@ -60,16 +65,19 @@ impl KvValueReader {
     }
 }
 
-/// Soft limit on the number of rows that one call of `changes` scans. The revision during which the limit is reached is
-/// still read completely.
+/// Soft limit on the number of rows that one call of `KvValueReader::changes` scans. If the scan reaches the limit in
+/// the middle of a revision, it continues to the end of that revision.
 const ROWS_SOFT_MAX: usize = 1000;
 
-/// Soft limit on the bytes returned by one call of `changes`.
+/// Soft limit on the total size in bytes of the keys and values that one call of `KvValueReader::changes` returns.
 const BYTES_SOFT_MAX: usize = 1 << 20;
 
 impl KvValueReader {
-    /// Returns the changes in the revisions `from..=last` whose keys satisfy `wanted`, and the revision to continue
-    /// from. A large result is cut off at a revision boundary.
+    /// Returns the key changes made in the revisions `from..=last`. Only changes to keys for which `wanted` returns
+    /// true are included.
+    ///
+    /// If there are many changes, the result stops early, but always at the end of a revision. The second return value
+    /// is the first revision that was not read. Pass it as `from` to continue.
     ///
     /// # Errors
     /// Fails in the same cases as [`ValueSource::value`].
@@ -119,7 +127,8 @@ impl KvValueReader {
         })
     }
 
-    /// Reports `failure` so that the member stops, and returns the error for the caller.
+    /// Reports the read error `failure` to the member, which then stops. Returns the same failure as a `ValueError` for
+    /// revision `at`, which the caller can pass on.
     fn report_failure(&self, at: KvRevision, failure: StorageError) -> ValueError {
         let error = unreadable(at, &failure);
         self.health.report(failure);
@@ -127,13 +136,13 @@ impl KvValueReader {
     }
 }
 
-/// The changes collected by one call of `KvValueReader::changes`.
+/// The key changes (puts and deletions) that one call of `KvValueReader::changes` collects.
 struct KvChangeBatch<F> {
     changes: Vec<(KvRevision, KvRecord)>,
     wanted: F,
     rows: usize,
     bytes: usize,
-    /// Main revision (without the sub revision) of the last change that was scanned.
+    /// Revision of the last change that was scanned. Only the main revision is kept, not the sub revision.
     current: i64,
 }
 
@@ -148,8 +157,11 @@ impl<F: Fn(&[u8]) -> bool> KvChangeBatch<F> {
         }
     }
 
-    /// Calls `record` with the key filter to load the change at revision `at`, and adds the change if its key passes
-    /// the filter. Returns `false`, and adds nothing, if the batch is full and `at` starts a new revision.
+    /// Adds the key change at revision `at` to the batch, if its key passes the batch's key filter. The closure
+    /// `record` loads the change. It receives the filter, and returns `None` if the filter rejects the key.
+    ///
+    /// Returns `false` if the caller should stop, because the batch is full and `at` is the first change of a new
+    /// revision. Nothing is added in that case.
     fn try_add(
         &mut self,
         at: KvRevision,

@@ -7,8 +7,8 @@ use redb::{Database, StorageBackend};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// An open redb database, together with the size of its file. Reads that are in progress keep the file open even after
-/// defragmentation has replaced it.
+/// An open redb database, together with the size of its file. Defragmentation replaces the file with a new one. A read
+/// that is still in progress at that time keeps the old file open.
 pub(super) struct StoreFile {
     pub(super) database: PanicGuard<Database>,
     size: Arc<AtomicU64>,

@@ -32,7 +32,8 @@ pub(super) const FORMAT: u32 = 7;
 /// log (journal), format 4 lacks the members table, and format 5 lacks alarms.
 pub(super) const OLDEST_FORMAT: u32 = 6;
 
-/// Format version of the rows in a backup, which hold their values inline.
+/// Format version of the rows in a backup. In this format, each row contains its whole value and never refers to the
+/// blob file.
 pub(super) const BACKUP_FORMAT: u32 = 6;
 
 pub(super) const META: ChecksummedTable<&'static str> = TableDefinition::new("meta");
@@ -47,16 +48,17 @@ pub(super) const MEMBERS: ChecksummedTable<u64> = TableDefinition::new("members"
 pub(super) const V2: ChecksummedTable<&'static [u8]> = TableDefinition::new("v2");
 pub(super) const KV: ChecksummedTable<(i64, i64)> = TableDefinition::new("kv");
 
-/// Temporary table that collects the key versions of an incoming snapshot, and replaces [`KV`] when the snapshot is
-/// installed. The checksums of its rows are computed as if the rows were already in [`KV`].
+/// Temporary table that collects the key versions of an incoming snapshot. It replaces [`KV`] when the snapshot is
+/// installed. A row's checksum depends on the table name, so the checksums in this table are computed with the name of
+/// [`KV`].
 pub(super) const KV_STAGED: ChecksummedTable<(i64, i64)> = TableDefinition::new("staged_kv");
 
-/// Key of the `meta` row that holds the store's format version (4 bytes). The row's presence means that the store was
-/// created completely. Its encoding must never change, so that every server version can report the format that it
-/// found.
+/// Key of the `meta` row that holds the store's format version (4 bytes). If this row exists, the creation of the store
+/// was completed. The row's encoding must never change, so that any Gatehouse version can read the format of any store
+/// and report it.
 pub(super) const FORMAT_KEY: &str = "format";
-/// Key of the `meta` row that holds the version of the server that last opened the store (4 bytes). The row's encoding
-/// must never change.
+/// Key of the `meta` row that records which Gatehouse version last opened the store (4 bytes). The row's encoding must
+/// never change.
 pub(super) const VERSION_KEY: &str = "version";
 /// Key of the `meta` row that holds the cluster id (8 bytes).
 pub(super) const CLUSTER_KEY: &str = "cluster_id";
@@ -65,24 +67,27 @@ pub(super) const MEMBER_KEY: &str = "member_id";
 /// Key of the `meta` row that holds the store id (8 bytes). The id is a random number chosen when the store is created.
 /// It distinguishes this store from any other store that the same member has had.
 pub(super) const STORE_ID_KEY: &str = "store_id";
-/// Key of the `meta` row that holds the number of the latest store transaction (8 bytes), which is not raft's commit
-/// index. Transaction 1 creates the store, and each later one adds 1.
+/// Key of the `meta` row that holds the number of the latest store transaction (8 bytes). The transaction that creates
+/// the store has number 1, and each later transaction has the next number. Despite the row's name, this is not raft's
+/// commit index.
 pub(super) const COMMIT_KEY: &str = "commit";
-/// Key of the `meta` row that holds the number of the latest transaction that synced the store to disk (8 bytes). The
-/// write-ahead log (journal) starts over at each such sync, and this number identifies its current contents, called a
-/// generation.
+/// Key of the `meta` row that holds the journal's current generation number (8 bytes).
+///
+/// The write-ahead log (journal) restarts each time a transaction syncs the store to disk. The records written between
+/// two such syncs are called a generation. The generation number is the number of the transaction that made the latest
+/// sync.
 pub(super) const GENERATION_KEY: &str = "generation";
-/// Key of the `meta` row that holds a transaction number (8 bytes). A write-ahead log (journal) that ends before this
-/// transaction is an outdated copy.
+/// Key of the `meta` row that records how far the write-ahead log (journal) must reach. The row holds a transaction
+/// number (8 bytes). If the journal ends before that transaction, the journal file is an outdated copy.
 ///
-/// Older server versions do not maintain the row. If such a version last synced the store, the row is absent or its
-/// number is below the one under `GENERATION_KEY`.
+/// Older Gatehouse versions do not update this row. If such a version was the last to sync the store, the row is either
+/// absent or holds a lower number than the `GENERATION_KEY` row.
 pub(super) const JOURNALED_KEY: &str = "journaled";
-/// Key of the `meta` row that refers to the last blob written before the store was synced, called the witness blob. A
-/// blob file that lacks this blob is an outdated copy.
+/// Key of the `meta` row that holds a reference to the witness blob. The witness blob is the last blob that was written
+/// before the store was synced. If the blob file lacks that blob, the file is an outdated copy.
 ///
-/// The row is absent or empty until a blob has been written. It is ignored if an older server version last synced the
-/// store.
+/// The row is absent or empty until the first blob has been written. Older Gatehouse versions do not update the row, so
+/// it is ignored if such a version was the last to sync the store.
 pub(super) const BLOBS_KEY: &str = "blobs";
 
 /// Key of the `meta` row that holds raft's `eraftpb.HardState`: term, vote and commit index.

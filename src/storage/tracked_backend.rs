@@ -16,7 +16,8 @@ pub(super) struct TrackedBackend<B> {
 }
 
 impl<B: StorageBackend> TrackedBackend<B> {
-    /// Wraps `inner`. Also returns a shared counter that always holds the file size in bytes.
+    /// Wraps the redb storage backend `inner`. Returns the wrapper, and a shared counter that always holds the current
+    /// file size in bytes.
     pub(super) fn new(inner: B, health: StoreHealth) -> io::Result<(Self, Arc<AtomicU64>)> {
         let size = Arc::new(AtomicU64::new(inner.len()?));
         Ok((

@@ -7,7 +7,7 @@ use std::ops::Range;
 
 impl WriteTables<'_> {
     /// Removes the entries in `indices` from the start of the raft log. `term` is the term of the last removed entry.
-    /// That term is stored because raft still needs it to check that the log matches the leader's.
+    /// The store keeps that term, because raft still needs it to check that this member's log matches the leader's log.
     ///
     /// # Errors
     /// Returns [`StorageError::Failed`] on a disk error.
@@ -26,7 +26,8 @@ impl WriteTables<'_> {
         self.put_log_start(first_index, term)
     }
 
-    /// Stores the first log index and the term of the entry before it.
+    /// Records where the raft log starts. `first_index` is the index of the log's first entry, and `term` is the term
+    /// of the entry just before that one.
     pub(super) fn put_log_start(
         &mut self,
         first_index: u64,

@@ -23,13 +23,13 @@ use crate::state::{
 use bytes::{BufMut as _, Bytes, BytesMut};
 use prost::Message as _;
 
-/// Latest entry format version, which this build writes.
+/// Latest version of the log entry format. This build writes all log entries in that version.
 const VERSION: u8 = 1;
 
 /// Reason why a log entry cannot be decoded.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum EntryDecodeError {
-    /// The entry was written in a newer format.
+    /// The log entry was written in a format that is too new for this Gatehouse version.
     #[error(
         "the log entry has format {found}; this version reads formats up to {VERSION}: upgrade this member"
     )]
@@ -37,7 +37,7 @@ pub enum EntryDecodeError {
         /// Format version of the entry.
         found: u8,
     },
-    /// The entry is invalid, or contains an operation that this version does not know.
+    /// The log entry is invalid, or it contains an operation that this Gatehouse version does not know.
     #[error("the log entry is malformed: {what}")]
     Malformed {
         /// Description of the problem. It never includes the entry's contents, which may be secret.
@@ -52,7 +52,7 @@ fn malformed(what: &str) -> EntryDecodeError {
 }
 
 impl EntryDecodeError {
-    /// Returns the error for an entry whose operation this version does not know.
+    /// Returns the error for a log entry whose operation this Gatehouse version does not know.
     pub(crate) fn unknown() -> EntryDecodeError {
         malformed("the entry has no operation that this version knows")
     }
@@ -78,7 +78,8 @@ pub(crate) fn encode(command: &Command) -> Bytes {
     bytes.freeze()
 }
 
-/// Decodes a log entry. Values in the command share the entry's buffer.
+/// Decodes the data of a raft log entry into a command. The keys and values in the command are slices of `entry`, so
+/// they are not copied.
 ///
 /// # Errors
 /// Returns an [`EntryDecodeError`] if the entry is malformed or has a newer format.

@@ -35,7 +35,7 @@ pub(super) fn member_to_pb(op: &MemberOp) -> pb::InternalMemberRequest {
     pb::InternalMemberRequest { op: Some(op) }
 }
 
-/// Converts a membership operation from protobuf. Returns `None` if this version does not know the operation.
+/// Converts a membership operation from protobuf. Returns `None` if this Gatehouse version does not know the operation.
 pub(super) fn member_from_pb(request: pb::InternalMemberRequest) -> Option<MemberOp> {
     Some(match request.op? {
         PbOp::Publish(attributes) => MemberOp::Publish(MemberPublish {
@@ -66,7 +66,8 @@ pub(crate) fn alarm_to_pb(alarm: Alarm) -> rpc::AlarmType {
     }
 }
 
-/// Converts an alarm type from protobuf. Returns `None` for `NONE` and for a type that this version does not know.
+/// Converts an alarm type from protobuf. Returns `None` for the type `NONE`, and for a type that this Gatehouse version
+/// does not know.
 pub(crate) fn alarm_from_pb(alarm: i32) -> Option<Alarm> {
     match rpc::AlarmType::try_from(alarm).ok()? {
         rpc::AlarmType::None => None,

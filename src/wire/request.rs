@@ -110,8 +110,8 @@ pub(crate) fn range_to_pb(range: &Range) -> pb::RangeRequest {
     }
 }
 
-/// Converts the sort options. Sorting by a field other than the key defaults to ascending order (etcd's
-/// `server/etcdserver/txn/range.go`).
+/// Converts the sort target and sort order of a range request from protobuf. If the target is not the key and no order
+/// is given, the order is ascending. etcd does the same in `server/etcdserver/txn/range.go`.
 fn sort_from_pb(
     target: i32,
     order: i32,
@@ -150,10 +150,11 @@ fn sort_to_pb(sort: Option<(SortTarget, SortOrder)>) -> (PbTarget, PbOrder) {
     (target, order)
 }
 
-/// Converts a transaction from protobuf. An operation without a body is skipped, as in etcd.
+/// Converts a transaction from protobuf. A `RequestOp` that contains no request is skipped, as in etcd.
 ///
 /// # Errors
-/// Returns [`MalformedRequest`] for the first unknown enum value, at any depth.
+/// Returns [`MalformedRequest`] if an enum field has an unknown value, even inside a nested transaction. Only the first
+/// such field is reported.
 pub(crate) fn txn_from_pb(txn: pb::TxnRequest) -> Result<Txn, MalformedRequest> {
     Ok(Txn {
         compares: txn
@@ -203,9 +204,11 @@ fn op_to_pb(op: &TxnOp) -> pb::RequestOp {
     }
 }
 
-/// Converts a transaction's `Compare` from protobuf. Its `target` selects the field of the key that is compared. If the
-/// operand is missing or is meant for another field, it counts as zero or empty (etcd's `server/etcdserver/txn/txn.go`,
-/// `applyCompare`).
+/// Converts a transaction's `Compare` from protobuf.
+///
+/// The `target` field selects which property of the key is compared, such as its version or its value. The request
+/// should supply an operand for that same property. If it does not, the operand is taken to be zero or empty. etcd does
+/// the same in `applyCompare` in `server/etcdserver/txn/txn.go`.
 fn compare_from_pb(compare: pb::Compare) -> Result<Compare, MalformedRequest> {
     let target = CompareTarget::try_from(compare.target)
         .map_err(|_| MalformedRequest::CompareTarget(compare.target))?;

@@ -40,21 +40,24 @@ pub(crate) fn delete_range_response(
     }
 }
 
-/// Builds the protobuf response to a transaction. Each operation's response has a header with only the revision that
-/// the operation saw or created. A nested transaction's response has an empty header (etcd's
-/// `server/etcdserver/txn/txn.go`).
+/// Builds the protobuf response to a transaction.
+///
+/// The response to each operation has its own header, in which only the revision is set. That is the revision which the
+/// operation saw or created. The response to a nested transaction has an empty header. etcd does the same in
+/// `server/etcdserver/txn/txn.go`.
 pub(crate) fn txn_response(header: pb::ResponseHeader, result: TxnResponse) -> pb::TxnResponse {
     let newest = header.revision;
     let current = newest - i64::from(result.responses.iter().any(changed_keys));
     TxnRevisionTracker { current, newest }.txn(header, result)
 }
 
-/// Tracks the current revision while a transaction's responses are converted. A transaction creates at most one
-/// revision, with its first change.
+/// Tracks which revision to report for each operation while a transaction's response is converted to protobuf. A
+/// transaction creates at most one new revision. Operations before its first change report the old revision. That
+/// change and all later operations report the new revision.
 struct TxnRevisionTracker {
-    /// Revision that the next operation sees.
+    /// Key-value revision that the next operation of the transaction sees.
     current: i64,
-    /// Revision after the transaction.
+    /// Key-value revision of the store after the whole transaction has been applied.
     newest: i64,
 }
 
@@ -146,8 +149,9 @@ mod tests {
         })
     }
 
-    /// Returns the header revisions of the responses inside a transaction, depth first. A nested transaction's own
-    /// revision comes before those of its operations.
+    /// Returns the revision in the header of each operation's response inside a transaction response. For a nested
+    /// transaction, the list has the revision of the nested transaction itself, followed by the revisions of its
+    /// operations.
     fn revisions(converted: pb::TxnResponse) -> Vec<i64> {
         let mut found = Vec::new();
         for response in converted.responses {

@@ -49,8 +49,8 @@ fn every_rpc_enforces_its_access_rule_for_every_kind_of_caller() {
     });
 }
 
-/// Returns the message of the access error in a response, if it has one. Other errors, such as an invalid argument,
-/// mean that the access check passed.
+/// Returns the error message if the response is an authentication or permission error. Returns `None` for a success and
+/// for any other error, such as an invalid argument, because the caller has then passed the access check.
 fn access_error(response: Result<(), Status>) -> Option<String> {
     let status = response.err()?;
     let message = status.message().to_owned();
@@ -66,8 +66,8 @@ fn access_error(response: Result<(), Status>) -> Option<String> {
         .then_some(message)
 }
 
-/// Creates three users: the administrator `root`; `alice`, who may read and write every key under `a/`; and `bob`, who
-/// has no permissions.
+/// Creates three users. `root` is the administrator. `alice` may read and write every key under `a/`. `bob` has no
+/// permissions.
 async fn set_up(anonymous: &GrpcTestClient) {
     for name in ["root", "alice", "bob"] {
         let user = pb::AuthUserAddRequest {
@@ -99,7 +99,8 @@ async fn set_up(anonymous: &GrpcTestClient) {
     anonymous.role_grant_permission(grant).await.unwrap();
 }
 
-/// Restores the state that the previous call may have changed: auth is enabled, and a key is attached to the lease.
+/// Undoes the changes that the previous call may have made. Afterwards auth is enabled, and the test's lease has a key
+/// attached to it.
 async fn reset_state(anonymous: &GrpcTestClient) {
     anonymous.auth_enable(pb::AuthEnableRequest {}).await.ok();
     let root = anonymous.logged_in("root", "rootpw").await;
@@ -125,9 +126,11 @@ async fn client_for(anonymous: &GrpcTestClient, caller: CallerClass) -> GrpcTest
     }
 }
 
-/// Sends the RPC named `call`. A request that reads a key or a user reads one of alice's keys or the user `alice`.
-/// Requests that change users, roles or members are built to fail, so that a caller who passes the access check changes
-/// nothing.
+/// Sends a test request for the RPC named `call`.
+///
+/// If the RPC reads a key, the request names a key that the user `alice` may access. If the RPC reads a user, the
+/// request names `alice`. If the RPC changes users, roles or members, the request is deliberately invalid. It then
+/// changes nothing, even if the caller passes the access check.
 async fn send_call(client: &GrpcTestClient, call: &str, peer: &str) -> Result<(), Status> {
     match call {
         "Range" | "RangeStream" | "Put" | "DeleteRange" | "Txn" | "Compact" | "Watch" => {
@@ -205,7 +208,8 @@ async fn send_kv_call(client: &GrpcTestClient, call: &str) -> Result<(), Status>
     }
 }
 
-/// Creates a watch. The server denies a watch through `cancel_reason`, which this function converts to a status.
+/// Creates a watch on the keys in `range`. The server reports a denied watch in the `cancel_reason` field of a normal
+/// response. This function converts that field to a gRPC error.
 async fn watch(client: &GrpcTestClient, range: pb::RangeRequest) -> Result<(), Status> {
     let create = pb::WatchCreateRequest {
         key: range.key,
@@ -249,8 +253,8 @@ async fn send_lease_call(client: &GrpcTestClient, call: &str) -> Result<(), Stat
     }
 }
 
-/// Sends a Lock or Election call. No call blocks, because the lock and the leadership are either free or already held
-/// by alice's lease.
+/// Sends the RPC named `call` to the Lock service or the Election service. The call never has to wait. The lock or the
+/// election leadership that it asks for is either free, or already held through the lease of the user `alice`.
 async fn send_lock_or_election_call(client: &GrpcTestClient, call: &str) -> Result<(), Status> {
     let name = || "a/turn".into();
     let leader = v3electionpb::LeaderKey {

@@ -11,14 +11,15 @@ use std::time::{Duration, Instant};
 use tokio::task::{JoinSet, LocalSet};
 use tonic::Status;
 
-/// Number of rounds. Each round runs the workload once without and once with concurrent auth changes.
+/// Number of measurement rounds. Each round runs the workload twice: first on its own, and then while other clients
+/// change auth data.
 const ROUNDS: usize = 5;
 
-/// Number of concurrent clients that run the workload as alice.
+/// Number of concurrent clients that run the workload. All of them log in as the user `alice`.
 const WORKERS: usize = 4;
 
-/// Number of calls per client in one run of the workload. Over all rounds and clients, 2,400 calls run concurrently
-/// with auth changes.
+/// Number of calls that each client makes in one run of the workload. Summed over all clients and rounds, the test
+/// makes 2,400 calls while auth data is being changed.
 const CALLS: usize = 120;
 
 #[test]
@@ -56,7 +57,8 @@ fn unrelated_auth_changes_cause_no_errors_and_at_most_halve_throughput() {
     );
 }
 
-/// Adds roles until the stop flag is set, and returns how many it added.
+/// Creates new roles in a loop until `stop` is set, and returns how many roles it created. `round` and `at` are used
+/// only to make the role names unique.
 async fn add_roles(address: String, round: usize, at: usize, stop: Rc<Cell<bool>>) -> usize {
     let admin = GrpcTestClient::anonymous(&address)
         .logged_in("root", "rootpw")

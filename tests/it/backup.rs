@@ -103,7 +103,8 @@ fn restored_cluster_has_backup_data_and_rejects_old_tokens() {
     });
 }
 
-/// `testdata/gatehouse-6.backup` was written by an earlier version that used its own backup format.
+/// The test file `testdata/gatehouse-6.backup` was written by an earlier Gatehouse version. That version used a backup
+/// format of its own instead of etcd's snapshot format.
 #[test]
 fn backup_in_legacy_format_is_restored() {
     let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/it/testdata");
@@ -174,7 +175,8 @@ fn invalid_backup_is_rejected_and_leaves_no_files() {
     assert!(leftovers.is_empty(), "{leftovers:?}");
 }
 
-/// Without a quorum the cluster cannot serve a backup, but one member's data directory is enough to restore from.
+/// A cluster that has lost its quorum cannot serve a backup. The operator can still restore the cluster, by making a
+/// backup from the data directory of one member.
 #[test]
 fn cluster_without_quorum_is_restored_from_one_data_directory() {
     let mut old = GatehouseCluster::start(3, &["--bcrypt-cost=4"]);

@@ -8,15 +8,18 @@ use crate::rng::Rng;
 use gatehouse::pb::etcdserverpb as pb;
 use std::process::Command;
 
-/// Number of single-member clusters that are filled with random data, each from its own seed.
+/// Number of members that the test checks. Each member runs as its own single-member cluster, and is filled with random
+/// data from a different seed.
 const MEMBERS: u64 = 5;
-/// Number of snapshots taken of each member.
+/// Number of snapshots that the test saves from each member and checks with `bbolt check`.
 const SNAPSHOTS: usize = 10;
 
-/// Size of a large key and value together, in bytes: the request size limit minus space for the rest of the request.
+/// Combined size in bytes of the key and the value in a large put. It is the server's request size limit, minus 200
+/// bytes for the other fields of the request.
 const LARGE: usize = 1_572_864 - 200;
 
-/// Applies a random batch of puts, sometimes followed by a lease grant and a delete, and sometimes by a compaction.
+/// Sends a random batch of puts. Sometimes it then grants a lease and sends a delete request. Sometimes it also
+/// compacts the history.
 async fn apply_random_changes(client: &GrpcTestClient, rng: &mut Rng) {
     let mut revision = 0;
     for _ in 0..rng.below(300) {

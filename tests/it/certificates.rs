@@ -14,7 +14,8 @@ use std::sync::Arc;
 /// Directory with test-only certificates: a CA, one member certificate and two client certificates.
 pub(crate) const TLS_DIR: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/testdata/tls");
 
-/// Returns the flags that enable client and peer TLS on a member, with `certificate` for both.
+/// Returns the flags that enable TLS on a member, for both client and peer connections. Both kinds of connection use
+/// `certificate`.
 pub(crate) fn tls_flags(certificate: &Path) -> Vec<String> {
     let certificate = certificate.display();
     let clients = format!("--cert-file={certificate} --key-file={TLS_DIR}/member.key");
@@ -196,7 +197,8 @@ fn auto_tls_generates_certificates_that_survive_restart() {
     verifying.run("get foo").assert_stdout("foo\nbar\n");
 }
 
-/// Returns the cipher suite negotiated with a client that offers only `version`, or `None` if the handshake fails.
+/// Performs a TLS handshake as a client that supports only the TLS version `version`. Returns the negotiated cipher
+/// suite, or `None` if the handshake fails.
 #[expect(
     deprecated,
     reason = "like the server, this test client does not use post-quantum key exchange"

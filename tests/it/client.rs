@@ -21,7 +21,7 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 #[derive(Clone)]
 pub(crate) struct GrpcTestClient {
     channel: Channel,
-    /// The gRPC metadata key under which the auth token is sent, and the token itself.
+    /// The auth token to send, if any. The first element is the gRPC metadata key, and the second element is the token.
     token: Option<(&'static str, String)>,
 }
 
@@ -170,14 +170,15 @@ impl GrpcTestClient {
         Ok(found.map(|kv| String::from_utf8(kv.value.to_vec()).unwrap()))
     }
 
-    /// Calls RangeStream and waits for the first response.
+    /// Calls the RangeStream RPC and waits for the first response on its stream.
     pub(crate) async fn range_stream(&self, range: pb::RangeRequest) -> Result<(), Status> {
         let mut client = KvClient::new(self.channel.clone());
         let responses = client.range_stream(self.request(range)).await?;
         first_message(responses.into_inner()).await.map(drop)
     }
 
-    /// Opens an Observe stream, which reports the current and each later leader of the election `name`.
+    /// Calls the Observe RPC of etcd's Election service for the election `name`. The returned stream reports the
+    /// current leader of that election, and then each later leader.
     pub(crate) async fn observe(
         &self,
         name: &str,
@@ -188,7 +189,7 @@ impl GrpcTestClient {
         Ok(client.observe(request).await?.into_inner())
     }
 
-    /// Calls Snapshot and waits for the first chunk.
+    /// Calls the Snapshot RPC and waits for the first chunk of the response.
     pub(crate) async fn snapshot(&self) -> Result<(), Status> {
         let mut client = MaintenanceClient::new(self.channel.clone());
         let chunks = client

@@ -162,8 +162,8 @@ pub(crate) async fn assert_has_writes(
     }
 }
 
-/// Asserts that all members, once they are at the same applied index, report the same hashes of their keys, their auth
-/// state and the results of all applied log entries.
+/// Waits until all members have the same applied index, and asserts that they report the same three hashes. The hashes
+/// cover the keys, the auth state, and the results of all applied log entries.
 pub(crate) async fn assert_members_agree(clients: &[GrpcTestClient]) {
     retry(
         "waiting for all members to reach the same applied index",

@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 const FLAG: &str = "--auto-compaction-retention=2s";
 const RETENTION: Duration = Duration::from_secs(2);
 
-/// Writes a key several times, waits until automatic compaction reaches the newest revision, and reads at a compacted
-/// revision. Does this twice, and returns the error of both reads.
+/// Returns the error messages of two reads at revisions that automatic compaction has removed. Before each read, the
+/// function writes a key several times, and waits until automatic compaction has reached the newest revision.
 fn compacted_read_errors(address: &str) -> Vec<String> {
     let ctl = Etcdctl::anonymous(address);
     let mut newest = 1;

@@ -41,8 +41,8 @@ impl EtcdVersion {
         version
     }
 
-    /// Whether this etcd version predates a change. `releases` lists the first release that has the change in each
-    /// minor series, for example `3.4.42`, `3.5.28` and `3.6.9`.
+    /// Whether this etcd version is too old to have a certain change in behaviour. `releases` lists the first release
+    /// with that change in each minor series, for example `3.4.42`, `3.5.28` and `3.6.9`.
     ///
     /// If this version's minor series is not listed, the result is true only if the version is older than all listed
     /// releases.
@@ -71,7 +71,8 @@ struct EtcdMember {
 }
 
 impl EtcdCluster {
-    /// Starts one member with its data in [`crate::harness::scratch_dir`], and waits until it serves requests.
+    /// Starts a single-member etcd cluster, and waits until it serves requests. Its data is in a temporary directory
+    /// from [`crate::harness::scratch_dir`].
     pub(crate) fn start() -> EtcdCluster {
         EtcdCluster::start_in(crate::harness::scratch_dir(), 1, &[])
     }
@@ -150,7 +151,8 @@ impl EtcdCluster {
     }
 }
 
-/// Returns the command that starts the etcd member with index `at`, without `--initial-cluster`.
+/// Returns the command that starts one etcd member. `at` is the member's position in the cluster. The command does not
+/// include the `--initial-cluster` flag.
 fn command(directory: &Path, at: usize, client_port: u16, peer_port: u16) -> Command {
     let client = format!("http://127.0.0.1:{client_port}");
     let peer = format!("http://127.0.0.1:{peer_port}");

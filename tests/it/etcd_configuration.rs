@@ -37,7 +37,8 @@ impl StandaloneMember {
             .replace("CERTIFICATES", TLS_DIR)
     }
 
-    /// Returns a server command with the arguments in `line`, after expanding their placeholders.
+    /// Returns a command that runs the server with the arguments in `line`. Placeholders in `line`, such as `DATA`, are
+    /// first replaced with this member's paths and addresses.
     fn command(&self, line: &str) -> Command {
         let mut command = gatehouse();
         command.args(self.expand(line).split_whitespace());
@@ -341,8 +342,8 @@ fn member_started_by_debian_systemd_unit_reports_readiness() {
     etcdctl.run("put foo bar").assert_stdout("OK\n");
 }
 
-/// Opens an HTTP/2 connection, never answers the server, and collects frames until the server closes it. Returns the
-/// type and payload of each frame.
+/// Opens an HTTP/2 connection, and reads frames until the server closes the connection. It never replies to any frame,
+/// not even to a ping. Returns the type and payload of each frame.
 fn read_frames_until_close(address: &str) -> Vec<(u8, Vec<u8>)> {
     let mut stream = TcpStream::connect(address).unwrap();
     stream.set_read_timeout(Some(WAIT_TIMEOUT)).unwrap();

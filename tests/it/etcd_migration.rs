@@ -12,22 +12,25 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// Distance between the past revisions at which a `DataDump` reads all keys.
+/// A `DataDump` reads all keys at a sample of past revisions. This is the number of revisions from one sample to the
+/// next.
 const REVISION_STEP: usize = 37;
 
 /// Dump of a server's keys, leases, users and roles, as read by `root`.
 struct DataDump {
-    /// All key-value pairs by revision, for the current revision and a sample of earlier ones.
+    /// Maps a revision to all key-value pairs that existed at that revision. The map covers the current revision and a
+    /// sample of earlier revisions.
     keys: BTreeMap<i64, Vec<mvccpb::KeyValue>>,
-    /// Granted TTL and attached keys by lease id.
+    /// Maps each lease id to the lease's granted TTL and the keys attached to it.
     leases: BTreeMap<i64, (i64, Vec<bytes::Bytes>)>,
-    /// Role names by user name.
+    /// Maps each user name to the names of that user's roles.
     users: BTreeMap<String, Vec<String>>,
     roles: BTreeMap<String, Vec<authpb::Permission>>,
 }
 
 impl DataDump {
-    /// Asserts that both dumps are equal and that they hold a substantial number of keys and revisions.
+    /// Asserts that `self` and `other` are equal. Also asserts that the dumps hold many keys and revisions, so that
+    /// nearly empty dumps cannot pass.
     #[track_caller]
     fn assert_same_as(&self, other: &DataDump) {
         let revisions = |dump: &DataDump| dump.keys.keys().copied().collect::<Vec<_>>();
@@ -48,7 +51,8 @@ impl DataDump {
         assert_eq!(self.roles, other.roles);
     }
 
-    /// Reads a dump with the administrator client `root`. Past revisions are sampled from revision `oldest` on.
+    /// Reads all keys, leases, users and roles through `root`, a client that is logged in as the administrator. The
+    /// keys are also read at a sample of past revisions, starting at revision `oldest`.
     async fn read(root: &GrpcTestClient, oldest: i64) -> DataDump {
         let everything = |revision| pb::RangeRequest {
             key: vec![0].into(),
@@ -97,8 +101,8 @@ async fn as_root(address: &str) -> GrpcTestClient {
     client.logged_in("root", "rootpw").await
 }
 
-/// Writes more than 20,000 keys, some with earlier versions and some with a lease, and compacts part of the history.
-/// Returns the compaction revision.
+/// Writes more than 20,000 keys. Some keys are written several times, and some have a lease. Then compacts part of the
+/// history, and returns the compaction revision.
 async fn fill(client: &GrpcTestClient) -> i64 {
     let id = 7;
     let lease = pb::LeaseGrantRequest { id, ttl: 5000 };
@@ -158,7 +162,8 @@ fn restore_gatehouse(backup: &Path) -> GatehouseCluster {
     new
 }
 
-/// Returns the name of the installed etcd release's tool for snapshot files: `etcdutl` since 3.5, `etcdctl` before.
+/// Returns the name of the installed tool that works on etcd's snapshot files. The tool is `etcdutl` in etcd 3.5 and
+/// later, and `etcdctl` in earlier releases.
 fn offline_tool() -> &'static str {
     let has_etcdutl = EtcdVersion::installed() >= Some(EtcdVersion([3, 5, 0]));
     if has_etcdutl { "etcdutl" } else { "etcdctl" }
@@ -251,7 +256,8 @@ fn data_survives_migration_from_etcd_and_back() {
     root.run(&old_read).assert_error(1, compacted);
 }
 
-/// Covers both snapshots that end with a checksum and database files from a member's data directory, which have none.
+/// The test covers two kinds of file. A saved snapshot ends with a checksum. A database file copied from an etcd
+/// member's data directory has no checksum.
 #[test]
 fn snapshots_of_etcd_3_4_and_3_6_are_restored() {
     for name in ["etcd/3.4.db", "etcd/3.6.db"] {

@@ -49,7 +49,7 @@ impl EtcdctlOutput {
     }
 }
 
-/// Runner for `etcdctl` commands with fixed endpoints, user and flags.
+/// Helper that runs `etcdctl` commands. It passes the same endpoints, user and flags to every command.
 #[derive(Clone)]
 pub(crate) struct Etcdctl {
     endpoints: String,
@@ -58,7 +58,7 @@ pub(crate) struct Etcdctl {
 }
 
 impl Etcdctl {
-    /// Creates a runner that sends no credentials.
+    /// Creates an `etcdctl` runner that connects to `endpoints` and sends no credentials.
     pub(crate) fn anonymous(endpoints: &str) -> Etcdctl {
         Etcdctl {
             endpoints: endpoints.to_owned(),
@@ -81,7 +81,7 @@ impl Etcdctl {
         }
     }
 
-    /// Creates a runner that logs in as `user`, given as `NAME:PASSWORD`.
+    /// Creates an `etcdctl` runner that logs in as `user`. The argument has the form `NAME:PASSWORD`.
     pub(crate) fn user(endpoints: &str, user: &str) -> Etcdctl {
         Etcdctl::anonymous(endpoints).with_user(user)
     }
@@ -97,7 +97,8 @@ impl Etcdctl {
         self.run_with_input(line, "")
     }
 
-    /// Runs `etcdctl` with the given arguments and `input` on standard input, and waits for it to exit.
+    /// Runs `etcdctl` with the whitespace-separated arguments in `line`, and waits for it to exit. `input` is written
+    /// to its standard input.
     pub(crate) fn run_with_input(&self, line: &str, input: &str) -> EtcdctlOutput {
         use std::io::Write as _;
         let mut child = self.spawn(line);
@@ -184,7 +185,8 @@ impl EtcdctlProcess {
             .to_owned()
     }
 
-    /// Whether an unread line of output is available. Consumes that line.
+    /// Returns whether the process has printed a line that has not been read yet. Does not wait. If there is such a
+    /// line, it is discarded.
     pub(crate) fn has_output(&mut self) -> bool {
         self.stdout_lines.try_recv().is_ok()
     }
@@ -214,14 +216,14 @@ impl Drop for EtcdctlProcess {
 
 /// Creates the standard test users and enables auth, asserting the output of each command.
 ///
-/// The users are `root` (password `rootpw`) and `alice` (password `alicepw`), who may read `[foo, fop)`. Returns
-/// runners for root and alice, in that order.
+/// The user `root` has the password `rootpw`. The user `alice` has the password `alicepw`, and may read the keys in
+/// `[foo, fop)`. Returns `etcdctl` runners for `root` and `alice`, in that order.
 pub(crate) fn set_up_auth(endpoints: &str) -> (Etcdctl, Etcdctl) {
     set_up_auth_with(&Etcdctl::anonymous(endpoints))
 }
 
-/// Creates the standard test users, root and alice, and enables auth, using the endpoints and flags of the given
-/// runner.
+/// Creates the standard test users `root` and `alice`, and enables auth. The commands are run through `anonymous`, so
+/// they use its endpoints and flags. Returns `etcdctl` runners for `root` and `alice`, in that order.
 pub(crate) fn set_up_auth_with(anonymous: &Etcdctl) -> (Etcdctl, Etcdctl) {
     anonymous
         .run("user add root:rootpw")

@@ -62,8 +62,8 @@ fn member_without_data_reports_that_it_is_waiting_for_a_quorum_of_peers() {
         .assert_stdout("OK\n");
 }
 
-/// The member restarts without its data while all its peers are down, so it cannot learn at first that it was part of
-/// the cluster.
+/// A member restarts with an empty data directory while all its peers are down. At first, no peer can tell the member
+/// that it has run in this cluster before. The member must exit as soon as a peer comes back and tells it so.
 #[test]
 fn member_that_lost_its_data_exits_once_a_peer_confirms_it_ran_before() {
     let mut cluster = GatehouseCluster::start(3, &[]);

@@ -52,8 +52,8 @@ pub(crate) fn free_port() -> u16 {
     }
 }
 
-/// Creates a temporary directory, in memory (`/dev/shm`) if possible. It is meant for tests that check only responses
-/// and would otherwise spend their time waiting for the disk.
+/// Creates a temporary directory. If possible, the directory is on the RAM-backed file system `/dev/shm`. Use it for
+/// tests that check only the server's responses, so that they do not spend their time waiting for the disk.
 pub(crate) fn scratch_dir() -> TempDir {
     let memory = Path::new("/dev/shm");
     let directory = if memory.is_dir() {
@@ -105,7 +105,8 @@ pub(crate) fn memory_bytes(pid: u32, field: &str) -> u64 {
 struct ChildWaiter<'a>(&'a mut Child);
 
 impl ChildWaiter<'_> {
-    /// Waits for the child to exit. After `WAIT_TIMEOUT`, kills the child and returns `None`.
+    /// Waits for the child process to exit, and returns its exit status. If the process is still running after
+    /// `WAIT_TIMEOUT`, kills it and returns `None`.
     fn wait(&mut self) -> Option<ExitStatus> {
         let start = Instant::now();
         while start.elapsed() < WAIT_TIMEOUT {
@@ -161,7 +162,8 @@ impl GatehouseMember {
         self.child.as_ref().expect("the member is running").id()
     }
 
-    /// Returns the member's memory use in bytes: `VmRSS` for the current value, `VmHWM` for the peak since it started.
+    /// Returns the member's memory use in bytes. Pass `VmRSS` as `field` to get the current use, or `VmHWM` to get the
+    /// peak use since the member started.
     pub(crate) fn memory_bytes(&self, field: &str) -> u64 {
         memory_bytes(self.pid(), field)
     }
@@ -199,7 +201,8 @@ impl GatehouseMember {
         self.start_with(self.command());
     }
 
-    /// Starts the member with a custom command, which must use the member's ports.
+    /// Starts the member by running `command` instead of the member's usual command. `command` must listen on the ports
+    /// that are assigned to this member.
     pub(crate) fn start_with(&mut self, mut command: Command) {
         assert!(self.child.is_none(), "{} is already running", self.name);
         let log = File::options()
@@ -227,8 +230,9 @@ impl GatehouseMember {
             .expect("the member exits on its own")
     }
 
-    /// Waits until the member's log contains the ready message `starts` times. The log is kept across restarts, so pass
-    /// 1 after the first start, 2 after the second, and so on.
+    /// Waits until the member is ready to serve clients. `starts` is the number of times that the member has been
+    /// started so far: 1 after the first start, 2 after the first restart, and so on. The function waits for that many
+    /// ready messages, because the member's log file is kept across restarts.
     pub(crate) fn wait_until_ready(&mut self, starts: usize) {
         let child = self.child.as_mut().expect("the member is running");
         let log = self.directory.join(format!("{}.log", self.name));

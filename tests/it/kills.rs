@@ -13,12 +13,13 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-/// Duration of the kill loop, unless `GATEHOUSE_KILLS_SECONDS` is set.
+/// Number of seconds for which the test keeps killing and restarting members. The environment variable
+/// `GATEHOUSE_KILLS_SECONDS` overrides it.
 const DEFAULT_SECONDS: u64 = 5;
 
 /// Time that a killed member stays down.
 const DOWNTIME: Duration = Duration::from_millis(100);
-/// Time for which all members run between two kills.
+/// Time for which the test leaves all members running before it kills the next one.
 const UPTIME: Duration = Duration::from_millis(600);
 
 /// Adds roles until `stop` is set, and returns the roles whose creation was acknowledged.

@@ -7,11 +7,12 @@ use gatehouse::pb::etcdserverpb as pb;
 const KEYS: i64 = 100;
 const ROUNDS: i64 = 500;
 
-/// Upper bound on the store size after compaction. It exceeds the size of one version of each key, and is a small
-/// fraction of the size of all versions.
+/// Size in bytes below which the store must shrink after compaction. The limit leaves room for one version of each key.
+/// It is only a small fraction of the size that all versions have before compaction.
 const COMPACTED_BYTES_MAX: i64 = 50_000;
 
-/// Overwrites all keys `ROUNDS` times, or until the quota is reached, and returns the last revision.
+/// Overwrites every test key `ROUNDS` times, and returns the revision of the last write. Stops early if the store
+/// reaches its quota.
 async fn overwrite(client: &GrpcTestClient) -> i64 {
     let put = |key| pb::RequestOp {
         request: Some(pb::request_op::Request::RequestPut(pb::PutRequest {

@@ -4,7 +4,8 @@ use crate::etcdctl::{Etcdctl, set_up_auth};
 use crate::harness::{GatehouseCluster, eventually};
 use std::time::Duration;
 
-/// Exit code of `etcdctl lease timetolive` and `etcdctl lease list` for any error.
+/// Exit code with which `etcdctl lease timetolive` and `etcdctl lease list` report every error. `etcdctl` calls this
+/// code "bad connection", but these commands use it for other errors too.
 const BAD_CONNECTION: i32 = 2;
 
 /// Exit code of `etcdctl watch` when the server cancels the watch.
@@ -12,7 +13,8 @@ const INTERRUPTED: i32 = 5;
 
 const DENIED: &str = "etcdserver: permission denied";
 
-/// Grants a lease and returns its id, parsed from `lease ID granted with TTL(…)`.
+/// Grants a lease with `etcdctl`, and returns the lease id. The id is parsed from the output line `lease ID granted
+/// with TTL(…)`.
 #[track_caller]
 fn grant(ctl: &Etcdctl, ttl: u32) -> String {
     let output = ctl.run(&format!("lease grant {ttl}"));

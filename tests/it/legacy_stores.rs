@@ -4,8 +4,8 @@ use crate::etcdctl::Etcdctl;
 use crate::harness::GatehouseCluster;
 use std::process::Command;
 
-/// Each archive holds the data directory of an earlier build after a kill. It has 27 revisions compacted at revision
-/// 10, a lease, users and roles, and auth enabled.
+/// Each test archive holds a data directory that an earlier Gatehouse build left behind when it was killed. The data
+/// has 27 revisions and was compacted at revision 10. It also has a lease, users and roles, and auth is enabled.
 #[test]
 fn store_from_earlier_version_opens_with_all_data() {
     for archive in [

@@ -15,8 +15,8 @@ use std::time::Duration;
 use tokio::time::{sleep, timeout};
 use tonic::Status;
 
-/// Enables auth and returns clients for `alice`, who may read and write every key under `a/`, and `bob`, who has no
-/// permissions.
+/// Enables auth, and returns clients for the users `alice` and `bob`. The user `alice` may read and write every key
+/// under `a/`. The user `bob` has no permissions.
 async fn set_up_users(anonymous: &GrpcTestClient) -> (GrpcTestClient, GrpcTestClient) {
     let (role, user) = ("root".to_owned(), "root".to_owned());
     for name in ["root", "alice", "bob"] {
@@ -68,8 +68,9 @@ fn text(bytes: &[u8]) -> String {
     String::from_utf8(bytes.to_vec()).unwrap()
 }
 
-/// Formats a response for comparison. An error is reduced to its message, because etcd uses one code for all errors of
-/// these services.
+/// Formats a response of the Lock or Election service, so that it can be compared between Gatehouse and etcd. A
+/// successful response is formatted by `show`. For an error, only the message is kept, because etcd returns the same
+/// gRPC code for all errors of these two services.
 fn describe<T>(response: Result<T, Status>, show: impl FnOnce(T) -> String) -> String {
     match response {
         Ok(response) => show(response),

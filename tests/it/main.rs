@@ -8,7 +8,7 @@
     expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")
 )]
 
-/// Checks of the rules in ARCHITECTURE.md that a text search can verify.
+/// Tests that search the source text for violations of the rules in ARCHITECTURE.md.
 mod tidy;
 
 /// Harness that starts, kills and restarts members.
@@ -92,11 +92,11 @@ mod protocol;
 #[cfg(not(simulated))]
 mod hostile;
 
-/// Test that auth changes neither fail nor stall the requests of unaffected users.
+/// Tests that changes to auth data do not cause errors or long delays for the users whom they do not affect.
 #[cfg(not(simulated))]
 mod auth_churn;
 
-/// Tests of simple token expiry.
+/// Tests that auth tokens of etcd's `simple` type expire.
 #[cfg(not(simulated))]
 mod token_expiry;
 
@@ -132,7 +132,8 @@ mod first_start;
 #[cfg(not(simulated))]
 mod startup;
 
-/// Tests of progress notifications and keep-alives on shared streams.
+/// Tests of gRPC streams that carry several watches or leases. They cover watch progress notifications and lease
+/// keep-alives.
 #[cfg(not(simulated))]
 mod streams;
 
@@ -160,7 +161,7 @@ mod bbolt_check;
 #[cfg(not(simulated))]
 mod mirror;
 
-/// Test of corruption detection between members.
+/// Tests that members detect corruption by comparing their data with each other.
 #[cfg(not(simulated))]
 mod corruption;
 
@@ -172,7 +173,8 @@ mod kills;
 #[cfg(not(simulated))]
 mod secrets;
 
-/// Checks of every row of `docs/differences.md` against Gatehouse and, if it is installed, etcd.
+/// Tests that Gatehouse behaves as each row of `docs/differences.md` says. If etcd is installed, its behaviour is
+/// tested too.
 #[cfg(not(simulated))]
 mod differences;
 

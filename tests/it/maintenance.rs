@@ -179,10 +179,13 @@ fn member_killed_during_defragmentation_loses_no_data() {
         .assert_stdout(&format!("last\n{starts}\n"));
 }
 
-/// Activates and deactivates a series of alarms, and returns the member ids listed in each response.
+/// Calls the Alarm, Defragment and MoveLeader RPCs on a single-member cluster, and returns two results.
 ///
-/// Also calls Defragment and MoveLeader, and returns whether each of these two responses has a header. The cluster has
-/// one member, so MoveLeader transfers leadership to the current leader.
+/// The first result comes from a series of Alarm calls that activate, list and deactivate alarms. For each call, it
+/// holds the member ids of the alarms in the response.
+///
+/// The second result holds one flag for each of the other two RPCs. A flag is true if the response has a header. The
+/// target of MoveLeader is the only member, which is already the leader.
 async fn alarms_and_headers(address: &str) -> (Vec<Vec<u64>>, [bool; 2]) {
     use pb::alarm_request::AlarmAction::{Activate, Deactivate, Get};
     let client = GrpcTestClient::anonymous(address);

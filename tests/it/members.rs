@@ -5,7 +5,7 @@ use crate::cluster::assert_members_agree;
 use crate::etcdctl::{Etcdctl, set_up_auth};
 use crate::harness::{GatehouseCluster, GatehouseMember, eventually};
 
-/// Returns the rows of `member list` without the ids, sorted.
+/// Returns the sorted output lines of `etcdctl member list`, with the member ids removed.
 fn member_rows(etcdctl: &Etcdctl) -> Vec<String> {
     let output = etcdctl.run("member list");
     let row = |line: &str| line.split_once(", ").map(|(_, row)| row.to_owned());
@@ -14,7 +14,8 @@ fn member_rows(etcdctl: &Etcdctl) -> Vec<String> {
     rows
 }
 
-/// Returns the expected `member list` row, without the id, for a started voting member.
+/// Returns the row that `etcdctl member list` is expected to print for `member`, if it is a voting member that has
+/// started. The member id is left out.
 fn started_row(member: &GatehouseMember) -> String {
     let (name, peer, client) = (member.name(), member.peer_url(), member.address());
     format!("started, {name}, {peer}, http://{client}, false")
@@ -47,8 +48,8 @@ fn member_list_shows_three_members_and_rejects_anonymous_callers() {
     check_member_list(3);
 }
 
-/// Prepares `size` members and starts only the first, as a single-member cluster. Also returns its `--initial-cluster`
-/// value.
+/// Configures `size` members, but starts only the first one, as a single-member cluster. Returns the cluster, and the
+/// `--initial-cluster` value with which the first member was started.
 fn start_first_member(size: usize) -> (GatehouseCluster, String) {
     let mut cluster = GatehouseCluster::prepare(size, &["--bcrypt-cost=4"]);
     let first = &mut cluster.members[0];
@@ -64,8 +65,8 @@ fn cluster_entry(member: &GatehouseMember) -> String {
     format!("{}={}", member.name(), member.peer_url())
 }
 
-/// Adds `member` to the cluster with `etcdctl member add` and `extra_flags`, starts it, and waits until it is ready.
-/// Also appends the member to `list`, the value of `--initial-cluster`.
+/// Adds `member` to the cluster by running `etcdctl member add` with `extra_flags`. Then starts the member and waits
+/// until it is ready. `list` is the cluster's `--initial-cluster` value, and the new member is appended to it.
 fn join(etcdctl: &Etcdctl, member: &mut GatehouseMember, extra_flags: &str, list: &mut String) {
     let line = format!(
         "member add {} --peer-urls={} {extra_flags}",
@@ -250,8 +251,8 @@ fn member_that_joins_after_compaction_has_same_state() {
         .assert_error(1, "etcdserver: mvcc: required revision has been compacted");
 }
 
-/// A member that loses its data also loses its votes and the log entries that it acknowledged. If it rejoined under its
-/// old identity, it could help elect a leader that lacks acknowledged writes.
+/// A member that loses its data forgets how it voted and which log entries it acknowledged. If it rejoined under its
+/// old identity, it could help to elect a leader that lacks acknowledged writes.
 #[test]
 fn member_that_lost_its_data_cannot_rejoin_under_its_old_identity() {
     let mut cluster = GatehouseCluster::start(3, &["--bcrypt-cost=4"]);

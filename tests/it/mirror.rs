@@ -24,7 +24,8 @@ struct MirrorProcess {
 }
 
 impl MirrorProcess {
-    /// Starts mirroring between two `host:port` addresses, without TLS.
+    /// Starts a `gatehouse mirror` process that copies keys from the cluster at `from` to the cluster at `to`. Both
+    /// addresses have the form `host:port`, and the connections do not use TLS.
     fn start(from: &str, to: &str, flags: &[&str]) -> MirrorProcess {
         let directory = TempDir::new().unwrap();
         let mut command = gatehouse();
@@ -111,8 +112,8 @@ async fn as_root(address: &str) -> GrpcTestClient {
     client.logged_in("root", "rootpw").await
 }
 
-/// Waits until the target has the same keys as the source, and returns their number. The last argument sets whether key
-/// versions must match too.
+/// Waits until the target cluster at `to` has the same keys as the source cluster at `from`. Returns the number of
+/// keys. If `compare_versions` is true, the `version` field of each key must match too.
 fn wait_until_equal(from: &str, to: &str, compare_versions: bool) -> usize {
     block_on(async {
         let (from, to) = (as_root(from).await, as_root(to).await);
@@ -234,8 +235,8 @@ async fn fill(root: &GrpcTestClient, numbers: std::ops::Range<u32>, value: &str)
     }
 }
 
-/// Mirrors from Debian's etcd to Gatehouse and back. In each direction, the source compacts changes that the stopped
-/// mirror has not seen.
+/// The test mirrors keys from Debian's etcd to Gatehouse, and then from Gatehouse to etcd. In each direction, it stops
+/// the mirror, changes keys in the source cluster, and compacts those changes before the mirror has seen them.
 #[test]
 fn mirror_resyncs_all_keys_after_source_compacts_unmirrored_revisions() {
     if EtcdVersion::installed().is_none() {
@@ -291,8 +292,8 @@ fn mirror_resyncs_all_keys_after_source_compacts_unmirrored_revisions() {
     }
 }
 
-/// A key with a lease in the source also has that lease in the target. If the lease is revoked only in the target, the
-/// mirror restores the key.
+/// If a key has a lease in the source cluster, the mirror attaches the same lease to the key's copy in the target
+/// cluster. Revoking the lease only in the target deletes the copy, and the mirror must then write the copy again.
 #[test]
 fn mirror_keeps_target_lease_alive_while_its_keys_exist() {
     let clusters = [(); 2].map(|()| GatehouseCluster::start(1, &["--bcrypt-cost=4"]));
@@ -379,8 +380,9 @@ fn mirror_exits_on_permanent_errors() {
     );
 }
 
-/// Keys are mirrored from cluster A to B, and later from B back to A. Resuming the mirror from A to B must not replace
-/// B's newer writes with older data, unless `--overwrite` is given.
+/// Keys are first mirrored from cluster A to cluster B, and later from B back to A. The test then resumes the first
+/// mirror, from A to B. That mirror must not replace the newer writes in B with older data, unless `--overwrite` is
+/// given.
 #[test]
 fn mirror_needs_overwrite_flag_to_resume_after_mirroring_the_other_way() {
     let clusters = [(); 2].map(|()| GatehouseCluster::start(1, &[]));
@@ -409,8 +411,9 @@ fn mirror_needs_overwrite_flag_to_resume_after_mirroring_the_other_way() {
     copy(&one, &other, &[]);
 }
 
-/// A source cluster that is restored from a backup continues from the backup's revision. New writes can then bring it
-/// back to the revision that the mirror last copied, but with a different history.
+/// When the source cluster is restored from a backup, its revision goes back to that of the backup. New writes can then
+/// raise the revision to the one that the mirror last copied. The revision number is then the same as before, but the
+/// history is different, and the mirror must notice that.
 #[test]
 fn mirror_detects_source_restored_from_backup_even_after_new_writes() {
     let mut from = GatehouseCluster::start(1, &[]);

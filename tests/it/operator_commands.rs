@@ -19,7 +19,8 @@ const WRONG_PASSWORD: &str = "etcdserver: authentication failed, invalid user ID
 
 /// Exit code of `etcdctl` when a command fails.
 const FAILED: i32 = 1;
-/// Exit code of `etcdctl` when the login fails.
+/// Exit code of `etcdctl` when its login fails. `etcdctl` reports a failed login with the same code as a bad
+/// connection.
 const BAD_CONNECTION: i32 = 2;
 /// Exit code of `etcdctl snapshot save` when it is given several endpoints.
 const MULTIPLE_ENDPOINTS: i32 = 5;
@@ -56,8 +57,8 @@ fn run_with_tls(size: usize) {
     run_all_commands(&cluster, &etcdctl_with_cert(&cluster, "nameless"));
 }
 
-/// Runs every group of operator commands. `anonymous` is an `etcdctl` runner that can connect to the cluster but does
-/// not log in.
+/// Tests the `etcdctl` commands that operators use: logins, and the member, endpoint and maintenance commands.
+/// `anonymous` is an `etcdctl` runner that can connect to the cluster but does not log in.
 fn run_all_commands(cluster: &GatehouseCluster, anonymous: &Etcdctl) {
     let (root, alice) = set_up_auth_with(anonymous);
     check_logins(anonymous, &root, &alice);

@@ -329,7 +329,8 @@ fn invalid_requests_are_rejected_with_etcd_errors() {
     });
 }
 
-/// Clients that share a connection cancel calls routinely, and cancel many at once when their deadlines expire.
+/// It is normal for clients to cancel calls on a shared connection. They may also cancel many calls at once, when the
+/// deadlines of those calls expire together.
 #[test]
 fn cancelling_many_calls_does_not_fail_others_on_same_connection() {
     let cluster = GatehouseCluster::start(1, &[]);

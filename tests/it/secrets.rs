@@ -25,8 +25,8 @@ fn files_with(directory: &Path, needle: &str) -> Vec<String> {
     found
 }
 
-/// Sends passwords and tokens in every kind of request that carries them. Returns the secret part (the random prefix)
-/// of the two tokens that it obtained, root's and alice's.
+/// Sends every kind of request that carries a password or an auth token. While doing so, it logs in as `root` and as
+/// `alice`. Returns the secret part of each of these two tokens, which is the random text before the dot.
 async fn use_every_secret(client: &GrpcTestClient) -> [String; 2] {
     let prefix = |token: &str| token.split_once('.').unwrap().0.to_owned();
     let root_token = client.login("root", "rootpw").await.unwrap();

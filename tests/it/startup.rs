@@ -31,8 +31,8 @@ fn local_read() -> pb::RangeRequest {
     }
 }
 
-/// Starts a cluster and enables authentication, so that AuthEnable is the last log entry. At least the first member has
-/// applied that entry when this function returns.
+/// Starts a three-member cluster, sets the key `k` to `secret`, and then enables auth. AuthEnable is therefore the last
+/// entry in the raft log. When this function returns, at least the first member has applied that entry.
 fn cluster_with_secret() -> GatehouseCluster {
     let cluster = GatehouseCluster::start(3, &FLAGS);
     let etcdctl = Etcdctl::anonymous(&cluster.members[0].address());
@@ -64,8 +64,8 @@ async fn grpc_health(address: &str) -> ServingStatus {
         .status()
 }
 
-/// Asserts that the member reports that it is not ready, and that it blocks calls over both gRPC and HTTP, even calls
-/// that need no quorum.
+/// Asserts that the member at `address` reports itself as not ready, and that it serves no client calls. Both gRPC and
+/// HTTP calls must wait and then fail as unavailable. This includes calls that need no quorum.
 fn assert_blocks_calls(address: &str) {
     wait_until_live(address);
     let requests = [

@@ -16,10 +16,12 @@ const FLAGS: [&str; 3] = [
     "--heartbeat-interval=50",
 ];
 
-/// Keeps a token from expiring for `duration`. A request with the token is sent at intervals of a tenth of its TTL, to
-/// each member in turn.
+/// Keeps an auth token from expiring for `duration` by using it regularly. All `clients` hold that token, and each is
+/// connected to a different member. The clients take turns to send a request, with a pause of a tenth of the token's
+/// TTL between requests.
 ///
-/// Returns `false` if a loaded machine stalled the test for nearly a whole TTL, which makes the attempt inconclusive.
+/// Returns `false` if the machine was so busy that the test stalled for nearly a whole TTL. The token may then have
+/// expired legitimately, so this attempt proves nothing.
 async fn keep_token_in_use(duration: Duration, clients: &[GrpcTestClient]) -> bool {
     let (start, mut last) = (Instant::now(), Instant::now());
     for client in clients.iter().cycle() {

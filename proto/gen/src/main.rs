@@ -19,7 +19,8 @@ const PROTOS: [&str; 6] = [
     "test/probe.proto",
 ];
 
-/// The `.proto` files whose services are also served over HTTP, for which the server needs the message descriptors.
+/// The `.proto` files whose services the server also offers over HTTP. The server needs the protobuf descriptors of the
+/// messages in these files.
 const SERVICES: [&str; 3] = ["rpc.proto", "lock.proto", "election.proto"];
 
 /// Name of the output file that holds the descriptors of [`SERVICES`].
@@ -51,8 +52,8 @@ fn output_dir() -> PathBuf {
     root().join("src/pb")
 }
 
-/// Generates the expected contents of `src/pb/`, keyed by file name: the Rust code of each protobuf package, and
-/// [`SERVICES_FILE`].
+/// Generates the files that `src/pb/` should contain, and returns their contents keyed by file name. There is one Rust
+/// file for each protobuf package, and the file [`SERVICES_FILE`].
 fn generate_files() -> Result<BTreeMap<String, Vec<u8>>, Box<dyn Error>> {
     let descriptors = protox::compile(PROTOS, [root().join("proto")])?;
     let folder = tempfile::tempdir()?;

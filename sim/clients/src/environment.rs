@@ -11,8 +11,9 @@ use tonic::metadata::AsciiMetadataValue;
 
 pub use crate::deprecated::environment::*;
 
-/// The environment in which the clients of one run execute: the plan, the cluster and the history recorder. No method
-/// waits, so recording does not affect the timing of the run.
+/// The environment in which the clients of one run execute. It gives the clients access to the plan, the cluster and
+/// the recorder of the history. No method of this trait waits, so recording a call does not change the timing of the
+/// run.
 pub trait ClientEnvironment: Send + Sync + 'static {
     /// Returns the plan that is being run.
     fn plan(&self) -> &Arc<Plan>;
@@ -20,11 +21,12 @@ pub trait ClientEnvironment: Send + Sync + 'static {
     /// Returns the run's seed, which determines every random choice in the run.
     fn seed(&self) -> u64;
 
-    /// Returns the progress of the plan's labelled steps, through which steps wait for each other.
+    /// Returns the shared record of which labelled steps of the plan have been sent and which have finished. Steps use
+    /// this record to wait for each other.
     fn labels(&self) -> &StepLabels;
 
-    /// Records in the history that `client` sends `op` to `member`. `token` is the number of the call that produced the
-    /// attached token. Returns the number of the new call.
+    /// Records in the history that `client` sends `op` to `member`, and returns the number that identifies this new
+    /// call. If the call carries an auth token, `token` is the number of the earlier call that produced the auth token.
     fn invoke(&self, client: &str, member: u64, token: Option<u64>, op: &Op) -> u64;
 
     /// Records an event in the history.
@@ -41,8 +43,9 @@ pub trait ClientEnvironment: Send + Sync + 'static {
     /// Returns whether the cluster is known to have a leader.
     fn has_leader(&self) -> bool;
 
-    /// Returns the number of one member that matches the selector `members`. If the selector is a list, `turn` is the
-    /// round-robin position in it, and this method increments `turn`.
+    /// Picks one member that matches the selector `members`, and returns its member number. If the selector is a list,
+    /// its members are picked in turn. The caller keeps the position in the list in `turn`, and this method increments
+    /// it.
     fn choose(&self, members: &MemberSelector, turn: &mut usize, rng: &mut Rng) -> u64;
 
     /// Returns the raft ID of the member with this number, or `None` if it has never been in the cluster.
@@ -51,19 +54,21 @@ pub trait ClientEnvironment: Send + Sync + 'static {
     /// Returns the peer URL of a member, as needed to add the member to the cluster.
     fn peer_url(&self, member: u64) -> String;
 
-    /// Returns the actual password for `id`, the placeholder (such as `alice-1`) by which plans and histories refer to
-    /// it.
+    /// Returns the actual password for the placeholder `id`. Plans and histories refer to passwords by placeholders
+    /// such as `alice-1`.
     fn password(&self, id: &str) -> String;
 
-    /// Returns the claims of the JWT that `call` produced, or `None` if the token is a simple token.
+    /// Returns the claims of `token`, the auth token that call number `call` produced. Returns `None` if the token is a
+    /// simple token, not a JWT.
     fn signed(&self, call: u64, token: &str, is_forged: bool) -> Option<Signed>;
 
-    /// Creates and signs a JWT on the client side, without a login. The JWT carries the auth revision from the
-    /// AuthStatus response `told`. Returns `None` if this environment has no signing key.
+    /// Creates and signs a JWT on the client side, without a login. `issue` describes the JWT. `told` is the cluster's
+    /// AuthStatus response, from which the JWT takes its auth revision. Returns `None` if this environment has no
+    /// signing key.
     fn issue(&self, told: AuthStatus, issue: &ExternalJwt) -> Option<String>;
 
-    /// Returns the fallback token for calls that have no token of their own. The set-up steps need one on a real
-    /// cluster that already has auth enabled. The default is `None`.
+    /// Returns the token to send with a call that has no token of its own. The set-up steps need such a token on a real
+    /// cluster that already has auth enabled. The default implementation returns `None`.
     fn token_of_nobody(&self) -> Option<AsciiMetadataValue> {
         None
     }
@@ -74,8 +79,8 @@ pub trait ClientEnvironment: Send + Sync + 'static {
         Cow::Borrowed(op)
     }
 
-    /// Translates a received reply back from the keys, names and revisions used in the cluster to those of the plan.
-    /// The default returns the reply unchanged.
+    /// Translates a reply that was received from the cluster, so that it uses the keys, names and revisions of the
+    /// plan. This reverses the translation of the request. The default implementation returns the reply unchanged.
     fn inward(&self, _op: &Op, reply: Reply) -> Reply {
         reply
     }

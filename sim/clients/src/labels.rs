@@ -9,7 +9,8 @@ use std::sync::Arc;
 
 pub use crate::deprecated::labels::*;
 
-/// Progress of a step that has a label, which other steps or faults can wait for.
+/// Progress of a plan step that has a label. Other steps and faults use the label to wait until the step has been sent
+/// or has finished.
 #[derive(Clone, Debug)]
 enum StepProgress {
     NotSent,
@@ -60,7 +61,8 @@ impl StepLabels {
             .await;
     }
 
-    /// Waits until the step with this label has finished. Returns its token if it was a successful login.
+    /// Waits until the step with this label has finished. If that step was a successful login, returns the token from
+    /// the login.
     pub async fn wait_returned(&self, label: &str) -> Option<ClientToken> {
         match self
             .wait(label, |progress| {

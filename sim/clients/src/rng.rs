@@ -9,22 +9,23 @@ pub use crate::deprecated::rng::*;
 /// The purpose of a random number generator. Each purpose gets an independent sequence of numbers from the same seed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RngPurpose {
-    /// The timing and targets of faults.
+    /// Random numbers that decide when faults happen and which members they hit.
     Faults,
-    /// The choices and timing of one client. The value is the client's number.
+    /// Random numbers that decide the choices and the timing of one client. The `u64` is the client's number.
     Client(u64),
-    /// The lengths of the delays that are injected at delay windows (named points in the server's code).
+    /// Random numbers that decide the lengths of the delays that the simulator injects at named points in the server's
+    /// code.
     Windows,
-    /// The message delays on slow network links.
+    /// Random numbers that decide how long a slow network link delays messages.
     Links,
-    /// The loss, duplication and delay of individual messages between members.
+    /// Random numbers that decide which messages between members are lost, duplicated or delayed.
     Messages,
-    /// The state of one member's disk after a crash. The value is the member's number.
+    /// Random numbers that decide the state of one member's disk after a crash. The `u64` is the member's number.
     Disk(u64),
-    /// The content of one part of a generated plan, such as its faults. The value identifies the fuzzing profile and
-    /// the part.
+    /// Random numbers that decide the content of one part of a generated plan, such as its faults. The `u64` identifies
+    /// both the fuzzing profile and the part.
     Plan(u64),
-    /// The CPU speed of each member.
+    /// Random numbers that decide the CPU speed of each member.
     Processors,
 }
 

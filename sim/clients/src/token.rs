@@ -7,7 +7,7 @@ pub use crate::deprecated::token::*;
 /// An auth token. Histories identify a token by the number of the call that produced it.
 #[derive(Clone)]
 pub struct ClientToken {
-    /// Number of the login call that produced the token.
+    /// Number that identifies, in the history, the login call that produced the token.
     pub login: u64,
     /// The token's text, which is sent with each call.
     pub text: AsciiMetadataValue,

@@ -20,17 +20,18 @@ use std::time::{Duration, Instant};
 /// Number of times each history is checked. The shortest time is reported.
 const RUNS: u32 = 20;
 
-/// Time limits for checking a whole group of histories, as pairs of a prefix of the group's name and the limit in
-/// milliseconds.
+/// Time limits for checking a group of history files. Each entry is `(prefix, limit in milliseconds)`. The limit
+/// applies to every group whose name starts with the prefix, and covers all files of the group together.
 const LIMITS_MS: [(&str, f64); 2] = [("etcd-register", 15.0), ("2,000 calls", 80.0)];
 
-/// History files that are reported as one table row.
+/// A group of history files whose results are reported together in one table row.
 struct HistoryGroup {
     name: String,
     files: Vec<PathBuf>,
 }
 
-/// Results of one checker, keyed by history file: whether the history is linearizable, and how long the check took.
+/// Results of one linearizability checker, keyed by history file. Each value holds whether the history is linearizable,
+/// and how long the check took.
 type CheckResults = BTreeMap<PathBuf, (bool, Duration)>;
 
 #[expect(clippy::print_stdout, reason = "the benchmark prints its results")]

@@ -15,13 +15,13 @@ use std::error::Error;
 use std::process::ExitCode;
 use std::time::Instant;
 
-/// Default number of calls.
+/// Default number of calls in the history that the benchmark generates.
 const CALLS: u64 = 1_000_000;
 
 /// Maximum CPU time for checking a million calls, in seconds.
 const SECONDS_MAX: f64 = 5.0;
 
-/// Maximum CPU time for parsing and validating the file of a million calls (about 700 MB), in seconds.
+/// Maximum CPU time for parsing and validating a history file that holds a million calls (about 700 MB), in seconds.
 const READ_SECONDS_MAX: f64 = 10.0;
 
 /// Maximum peak memory of the process for a million calls, including the history, in KiB.
@@ -102,7 +102,8 @@ fn measure_reload(history: History) -> Result<f64, Box<dyn Error>> {
     Ok(seconds)
 }
 
-/// Returns the CPU time of this thread in seconds, which other load on the machine does not affect.
+/// Returns the CPU time that this thread has used, in seconds. Unlike elapsed time, CPU time is not affected by other
+/// load on the machine.
 fn cpu_seconds() -> Result<f64, Box<dyn Error>> {
     let stat = std::fs::read_to_string("/proc/thread-self/schedstat")?;
     let nanos: u64 = stat.split(' ').next().unwrap_or_default().parse()?;

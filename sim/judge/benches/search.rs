@@ -14,8 +14,8 @@ use std::error::Error;
 use std::process::ExitCode;
 use std::time::Instant;
 
-/// Limits on the search's steps and memoised states. The checker uses the same limits for histories that contain only
-/// client events.
+/// Limits for the search for a linearization: the number of steps that it may take, and the number of states that it
+/// may memoise. The checker uses the same limits for histories that contain only client events.
 const BUDGET: Budget = Budget {
     steps: 30_000_000,
     states: 2_000_000,
@@ -23,7 +23,7 @@ const BUDGET: Budget = Budget {
 
 const SEEDS: u64 = 12;
 
-/// Maximum time for one history, in seconds.
+/// Maximum time that the search for a linearization may take for one history, in seconds.
 const SECONDS_MAX: f64 = 30.0;
 
 #[expect(clippy::print_stdout, reason = "the benchmark prints its results")]

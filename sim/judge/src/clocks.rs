@@ -6,7 +6,8 @@ use std::collections::BTreeMap;
 
 const MILLION: i128 = 1_000_000;
 
-/// The offset and drift that a member's clock has from the time `at_us` until its next adjustment.
+/// One change to a member's wall clock. It gives the offset and the drift that the clock has from the time `at_us`
+/// until the next change.
 #[derive(Clone, Copy, Debug, Default)]
 struct ClockAdjustment {
     at_us: u64,
@@ -55,7 +56,8 @@ impl MemberClocks {
         }
     }
 
-    /// Returns the lowest and highest reading of a member's clock from `from_us` to `to_us`, inclusive.
+    /// Returns the lowest and the highest time that the member's wall clock showed during the period from `from_us` to
+    /// `to_us`, inclusive. All times are in microseconds.
     pub(crate) fn reading_range(&self, member: u64, from_us: u64, to_us: u64) -> (i64, i64) {
         let adjustments = self.0.get(&member).map_or(&[][..], Vec::as_slice);
         let all = std::iter::once(ClockAdjustment::default()).chain(adjustments.iter().copied());

@@ -5,8 +5,8 @@
 
 use std::collections::BTreeMap;
 
-/// Extra length allowed for the dense vector. The vector may grow to twice the number of stored values plus this
-/// constant.
+/// Extra length that the vector of values may have. The vector may grow until its length is twice the number of stored
+/// values plus this constant.
 const SLACK: u64 = 1024;
 
 /// An ordered map with `u64` keys, optimised for consecutive keys.

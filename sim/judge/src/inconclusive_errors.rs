@@ -26,17 +26,18 @@ const VALIDATION_ERRORS: [&str; 6] = [
 /// was a learner.
 pub(crate) const LEARNER: &str = "rpc not supported for learner";
 
-/// Errors for a client whose key is missing from the queue of a lock or election. The checker verifies these errors
-/// separately.
+/// Errors that etcd's Lock and Election services return if the caller's key is missing from the queue of the lock or
+/// election. The checker verifies these errors in a separate check.
 const QUEUE_ERRORS: [&str; 2] = [SESSION_EXPIRED, NOT_LEADER];
 
-/// Error for a lock or election waiter whose key has been deleted.
+/// Error that a client gets if its key is deleted while the client waits for a lock or for leadership of an election.
 pub(crate) const SESSION_EXPIRED: &str = "mutex: session is expired";
 
-/// Error for a Proclaim call from a client that is not the election's leader.
+/// Error that etcd's Election service returns for a Proclaim call if the caller is not the leader of the election.
 pub(crate) const NOT_LEADER: &str = "election: not leader";
 
-/// Whether an error response reveals nothing about the state, such as a validation error or a transient failure.
+/// Returns whether an error response reveals nothing about the cluster's state. Examples are the error for a malformed
+/// request and the error for a transient failure.
 pub(crate) fn is_inconclusive(op: &Op, code: &str, message: &str) -> bool {
     let text = message.strip_prefix("etcdserver: ").unwrap_or(message);
     if text == Refusal::UserEmpty.text() {

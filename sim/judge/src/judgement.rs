@@ -7,12 +7,13 @@ use crate::search;
 use crate::v2;
 use crate::verdict::{Verdict, VerdictKind};
 
-/// Result of checking a run: the verdict, and how long revoked access remained usable.
+/// Result of checking a run. It holds the verdict, and measurements of how long a revoked permission or token remained
+/// usable.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Judgement {
     /// Verdict on the run.
     pub verdict: Verdict,
-    /// Time that revocations of permissions and tokens took to reach every member.
+    /// Measurements of how long lagging members still allowed reads after a permission or token had been revoked.
     pub staleness: Staleness,
 }
 
@@ -24,17 +25,19 @@ pub fn verdict_of(history: &History) -> Verdict {
     assess(history).verdict
 }
 
-/// Checks a run, and measures how long revocations of permissions and tokens took to reach every member.
+/// Checks a run, and measures how long a revoked permission or token remained usable.
 ///
-/// A history that contains only client events is checked by a [search](crate::search) for a linearization. A history
-/// that also contains the members' events is checked against those events. In that case, the search explains
-/// violations, and cross-checks a sample of the histories that pass.
+/// The method depends on the history. If the history contains only client events, it is checked by a
+/// [search](crate::search) for a linearization. If the history also contains events that the members recorded, the
+/// clients' calls are checked against those events. The search then has two smaller tasks. It explains the violations
+/// that were found, and it double-checks a sample of the histories that pass.
 pub fn assess(history: &History) -> Judgement {
     with_run_failure(history, with_v2(history, examine_v3))
 }
 
-/// Checks the calls of etcd's v2 API separately, and all other events with `examine`. If both checks fail, a violation
-/// found by `examine` is the one reported.
+/// Splits `history` into the calls of etcd's v2 API and all other events, and checks the two parts separately. The
+/// function `examine` checks the other events. If `examine` finds a violation, that violation is reported, even if the
+/// v2 calls have a violation too.
 fn with_v2(history: &History, examine: fn(&History) -> Judgement) -> Judgement {
     let Some(split) = v2::split(history) else {
         return examine(history);
@@ -54,8 +57,8 @@ fn with_v2(history: &History, examine: fn(&History) -> Judgement) -> Judgement {
     }
 }
 
-/// Replaces the verdict with the failure recorded at the end of the history, such as `Stuck`, if there is one. A
-/// violation found by the checker is never replaced.
+/// Combines the checker's `judgement` with any failure that the run itself recorded at the end of `history`, such as
+/// `Stuck`. The recorded failure replaces the checker's verdict, unless the checker found a violation.
 fn with_run_failure(history: &History, judgement: Judgement) -> Judgement {
     match history.end() {
         Some(Err(failure)) if judgement.verdict.kind != VerdictKind::Violation => Judgement {
@@ -87,8 +90,8 @@ fn examine_v3(history: &History) -> Judgement {
     }
 }
 
-/// Checks a run like [`assess`], but does not cross-check the verdict with a [search](crate::search) for a
-/// linearization. That search takes longer than all other checks together.
+/// Checks a run like [`assess`], but faster. Unlike `assess`, this function does not confirm the verdict with a
+/// [search](crate::search) for a linearization. That search takes longer than all other checks together.
 pub fn assess_briefly(history: &History) -> Judgement {
     with_run_failure(history, with_v2(history, examine_v3_briefly))
 }

@@ -2,9 +2,10 @@
 
 use crate::record::{Op, Reply};
 
-/// Whether the recorded and the expected response to `op` are equivalent.
+/// Returns whether the recorded response `actual` to `op` is equivalent to the response `expected`.
 ///
-/// The header revision must match for every key-value call. For auth calls, the history may omit it.
+/// For a key-value call, the revisions in the two response headers must be equal. For an auth call, the recorded
+/// response may lack a revision.
 pub(crate) fn replies_match(op: &Op, actual: &Reply, expected: &Reply) -> bool {
     match op {
         Op::Put { .. }

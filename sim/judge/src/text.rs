@@ -11,7 +11,8 @@ use std::fmt;
 use std::ops::Deref;
 use xxhash_rust::xxh3::xxh3_64;
 
-/// Maximum length of an interned string, in bytes. It covers names and keys but not large values.
+/// Maximum length of a string that is interned, in bytes. Names and keys are short enough to be interned, but large
+/// values are not.
 const INTERNED_BYTES_MAX: usize = 64;
 
 /// Number of slots in each thread's hash table of interned strings. A new string evicts the string that hashes to the

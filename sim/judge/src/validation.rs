@@ -34,8 +34,8 @@ fn invalid<T>(field: &'static str, what: String) -> Result<T, InvalidEvent> {
 struct SentCall {
     client: Text,
     member: u64,
-    /// Whether this call produces an auth token that later calls may use. That is the case for a login, and for a call
-    /// whose response a client used to sign a JWT.
+    /// Whether this call produces an auth token that later calls may use. A login produces one. So does a call whose
+    /// response the client used to sign its own JWT.
     gives_token: bool,
     has_ended: bool,
 }
@@ -43,21 +43,22 @@ struct SentCall {
 /// Validates each event of a history against the events before it.
 #[derive(Debug)]
 pub(crate) struct EventValidator {
-    /// Number of members, which are numbered from 1. If it is zero, member numbers are not validated. A history read
-    /// from a file always has at least one member.
+    /// Number of members in the cluster. Members are numbered from 1. A value of zero turns off the validation of
+    /// member numbers. The value is never zero for a history that was read from a file.
     members: u64,
     last_us: u64,
     calls: DenseMap<SentCall>,
-    /// Number of the pending call of each client, keyed by client name.
+    /// Maps the name of each client to the number of the call for which that client is waiting.
     waiting: BTreeMap<Text, u64>,
-    /// Number of the call behind each raft proposal, keyed by the proposal's request id.
+    /// Maps the request id of each raft proposal to the number of the client call that caused the proposal.
     proposals: BTreeMap<u64, u64>,
-    /// Request ids of log entries that were applied without an earlier `Proposed` event.
+    /// Request ids of the log entries that a member applied although the history has no earlier `Proposed` event for
+    /// them.
     unproposed: BTreeSet<u64>,
-    /// Highest log index that any member has applied. It distinguishes the first application of a log entry from later
-    /// ones.
+    /// Highest log index that any member has applied so far. Every member applies the same log entries. An entry above
+    /// this index is therefore being applied for the first time.
     applied: u64,
-    /// Log indices of logins that any member has applied.
+    /// Log indices of the login entries that at least one member has applied.
     logins: BTreeSet<u64>,
 }
 
@@ -198,7 +199,8 @@ impl EventValidator {
         Ok(())
     }
 
-    /// Checks that the call that issued a token has ended before the token is used.
+    /// Checks the token that call number `call` carries. The token comes from call number `login`, which must be a call
+    /// that produces a token and must already have ended.
     fn check_token(&self, call: u64, login: u64) -> Result<(), InvalidEvent> {
         let what = match self.calls.get(&login) {
             Some(sent) if !sent.gives_token => {
@@ -212,8 +214,8 @@ impl EventValidator {
         invalid("token", what)
     }
 
-    /// Validates the event that records a signed JWT. The call that the event names must have ended, because the JWT is
-    /// built from that call's response.
+    /// Validates an event that records the claims of a JWT. The event names the call from whose response the JWT was
+    /// built. That call must already have ended.
     fn on_signed(&mut self, signed: &Signed) -> Result<(), InvalidEvent> {
         let call = signed.call;
         let sent = self.sent_call(call, "yields a JWT")?;

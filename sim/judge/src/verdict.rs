@@ -8,15 +8,15 @@ use std::fmt;
 pub struct Verdict {
     /// Category of the result.
     pub kind: VerdictKind,
-    /// Identifier of the violated property, such as `P6`. For an `Undecided` verdict, the name of the checking step
-    /// that could not decide, such as `history`.
+    /// Identifier of the violated property, such as `P6`. If the verdict is `Undecided`, this field instead names the
+    /// stage of the check that could not decide, such as `history`.
     pub property: Option<String>,
     /// One sentence that describes the failure: the calls involved, what happened and what was expected.
     pub sentence: String,
-    /// Call numbers of the calls that `sentence` mentions.
+    /// Numbers that identify, in the history, the calls that the field `sentence` mentions.
     pub calls: Vec<u64>,
-    /// Further details, one per line: a small set of calls that cannot be linearized, and the expected state before and
-    /// after the offending call.
+    /// Further details, one line of text each. They list a small set of calls that cannot be linearized. They also show
+    /// the state that the checker expected before and after the offending call.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub explanation: Vec<String>,
 }

@@ -11,7 +11,7 @@ pub use crate::deprecated::{kind, op};
 
 pub use crate::deprecated::words_aliases::*;
 
-/// Maximum number of key-value pairs shown for one response.
+/// Maximum number of key-value pairs that the description of one response shows.
 const PAIRS_SHOWN: usize = 3;
 
 /// Formats a time in microseconds as seconds, such as `6.120 s`.
@@ -188,8 +188,8 @@ fn describe_without_options(op: &Op) -> String {
     }
 }
 
-/// Returns the end of a v2 request's description, which names the sender: ` by alice`, or ` by a guest` if `user` is
-/// empty.
+/// Returns the suffix that names the sender in the description of a v2 request, such as ` by alice`. If `user` is
+/// empty, the suffix is ` by a guest`.
 fn user_suffix(user: &str) -> String {
     match user {
         "" => " by a guest".to_owned(),
@@ -287,8 +287,9 @@ pub fn outcome(outcome: &Outcome) -> String {
     }
 }
 
-/// Formats the tokens of a token refresh or expiry log entry. Each token is shown as the log index of its login and its
-/// refresh count, if any. For example, two tokens: `15 with 2 refreshes, 18`.
+/// Formats the tokens that a log entry refreshes or expires. Each token is shown as the log index of the login that
+/// issued it. If the token has been refreshed, the number of refreshes follows. For example, `15 with 2 refreshes, 18`
+/// describes two tokens.
 pub fn tokens(notes: &[TokenNote]) -> String {
     let one = |note: &TokenNote| match note.refresh_count {
         0 => note.login_index.to_string(),
@@ -301,8 +302,8 @@ pub fn tokens(notes: &[TokenNote]) -> String {
     notes.iter().map(one).collect::<Vec<_>>().join(", ")
 }
 
-/// Formats the lease of a lease expiry log entry as its id and the log index of its last renewal, such as `7 as renewed
-/// at index 12`.
+/// Formats the lease that a log entry expires. The text has the lease's id and the log index of the lease's last
+/// renewal, as in `7 as renewed at index 12`.
 pub fn lease(note: Option<&LeaseNote>) -> String {
     note.map_or_else(
         || "none".to_owned(),

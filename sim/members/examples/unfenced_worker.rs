@@ -41,7 +41,8 @@ fn main() {
     }
 }
 
-/// Returns the first seed on which a job is lost, with the number of finished jobs and the counter's final value.
+/// Searches for a seed on which an update of the counter is lost. Returns the first such seed, the number of jobs that
+/// the workers finished, and the counter's final value.
 fn lost_job(is_fenced: bool) -> Option<(u64, u32, u32)> {
     for seed in SEEDS {
         // Run each seed on its own thread, so that no thread-local state carries over.
@@ -109,7 +110,8 @@ async fn count(client: &mut Client) -> Result<u32, Error> {
     Ok(value.unwrap_or(0))
 }
 
-/// Runs one worker. Returns the number of jobs for which it saw the counter update succeed.
+/// Runs one worker, which increments the counter in etcd once for each job. Returns the number of increments that etcd
+/// acknowledged to this worker.
 async fn work(channel: AnyChannel, is_fenced: bool) -> u32 {
     let mut client = client(channel).await.expect("etcd is available");
     let mut finished = 0;

@@ -44,8 +44,9 @@ impl Cluster {
         self
     }
 
-    /// Sets the first three octets of the members' IP addresses. The default is `10.79.0`. Each member's last octet is
-    /// its number. The last octet 254 is reserved for the client node that sets up the cluster.
+    /// Sets the first three octets of the members' IP addresses. The default is `10.79.0`. The last octet of each
+    /// address is the member's number. The address that ends in 254 is reserved for the client node that sets up the
+    /// cluster.
     #[must_use]
     pub fn network(mut self, network: [u8; 3]) -> Cluster {
         self.network = network;

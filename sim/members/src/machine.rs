@@ -6,7 +6,7 @@ use madsim::task::NodeId;
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicU8, Ordering};
 
-/// The run state of a machine.
+/// Whether a simulated machine is running, paused or powered off.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Condition {
     /// The machine is running.
@@ -31,8 +31,8 @@ pub struct Machine {
 }
 
 impl Machine {
-    /// Creates and starts a machine. On this and every later boot, the machine runs the future that `run` returns,
-    /// which should use the given disk and clock.
+    /// Creates a machine and boots it. At every boot, including this first one, the machine calls `run` and executes
+    /// the returned future. That future should use `disk` and `clock` as its disk and its clock.
     pub fn boot<F: Future + 'static>(
         handle: &Handle,
         (name, address): (String, IpAddr),
@@ -73,7 +73,7 @@ impl Machine {
         self.condition.store(condition as u8, Ordering::Relaxed);
     }
 
-    /// Cuts the machine's power. Data that was not synced is lost or torn.
+    /// Cuts the machine's power. Writes that were not synced to disk are lost, or survive only in part.
     pub fn cut_power(&self) {
         // Cut the disk's power first, so that destructors that run when the node is killed cannot write.
         self.disk.cut_power();
@@ -82,8 +82,8 @@ impl Machine {
         self.set(Condition::Down);
     }
 
-    /// Powers off a newly created machine before it has run. Unlike a power cut, this does not simulate a crash of its
-    /// disk.
+    /// Powers off a newly created machine before it has run any code. Unlike `cut_power`, this method does not simulate
+    /// a crash of the machine's disk.
     pub fn leave_off(&self) {
         self.handle.kill(self.node);
         self.set(Condition::Down);

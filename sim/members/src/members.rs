@@ -30,14 +30,14 @@ pub type AnyChannel =
 /// Last octet of the IP address of the node that sets up the cluster and enables auth.
 const ADMIN_LAST_OCTET: u8 = 254;
 
-/// Timeout of each call that sets up the cluster, for example to enable auth, while the cluster elects its first
-/// leader.
+/// Timeout of each call that sets up the cluster, such as the call that enables auth. These calls may have to wait
+/// while the cluster elects its first leader.
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);
-/// Delay before a failed call that sets up the cluster is retried.
+/// Time to wait before retrying a failed call during the setup of the cluster.
 const RETRY_BACKOFF: Duration = Duration::from_millis(50);
 
-/// Shared record of the current raft leader, as `(term, member number)`. It holds the member that most recently became
-/// leader, or `None` if that member has stepped down.
+/// Shared record of the current raft leader, as `(term, member number)`. The record names the member that most recently
+/// became the leader. It is `None` if that member has since stepped down.
 #[derive(Clone, Default)]
 struct LeaderTracker(Arc<Mutex<Option<(u64, u64)>>>);
 
@@ -48,7 +48,8 @@ impl LeaderTracker {
     }
 }
 
-/// Observes one member's role changes and updates the shared record of the leader.
+/// Observer that is notified when one member gains or loses the raft leadership. It updates the record of the current
+/// leader, which all members share.
 struct LeaderObserver {
     member: u64,
     leader: LeaderTracker,
@@ -107,10 +108,11 @@ impl Cluster {
 }
 
 impl Members {
-    /// Returns a gRPC channel that connects to any available member and fails over to another.
+    /// Returns a gRPC channel that connects to any available member. If that member fails, the channel connects to
+    /// another member.
     ///
-    /// Create a separate channel on each madsim node that acts as a client, because a channel's connections belong to
-    /// the node that makes its first call. That node needs an IP address.
+    /// Create a separate channel for each madsim node that acts as a client. The reason is that a channel's connections
+    /// belong to the node on which the channel is first used. That node must have an IP address.
     pub fn channel(&self) -> AnyChannel {
         boxed(connect(&self.addresses, None))
     }
@@ -133,7 +135,7 @@ impl Members {
         *own.expect("every machine has its address").1
     }
 
-    /// Returns the number of the current leader, as reported by the members themselves.
+    /// Returns the member number of the current raft leader, or `None` if no member reports that it is the leader.
     pub fn leader(&self) -> Option<u64> {
         self.leader.known().map(|(_, member)| member)
     }
@@ -196,8 +198,8 @@ impl Members {
         self.net.clog_link(other, one);
     }
 
-    /// Restores the network traffic between two members after [`Members::cut`]. It does not change the cluster's
-    /// membership.
+    /// Joins two members' network link again, after [`Members::cut`] has blocked the traffic between them. This method
+    /// has nothing to do with joining a cluster: the membership does not change.
     pub fn join(&self, one: u64, other: u64) {
         let (one, other) = (self.machine_of(one).node(), self.machine_of(other).node());
         self.net.unclog_link(one, other);
@@ -251,8 +253,8 @@ fn boot(
     Machine::boot(handle, (name, address), (disk, clock), serve)
 }
 
-/// Waits until the cluster has a leader. If `root` is a password, also creates the user `root` with it and enables
-/// auth.
+/// Waits until the cluster has a leader. If `root` holds a password, this function then creates the user `root` with
+/// that password and enables auth.
 async fn prepare(channels: Vec<Channel>, root: Option<String>) {
     let mut channels = channels.iter().cycle().cloned();
     let mut next_channel = || channels.next().expect("a cluster has at least one member");
@@ -301,8 +303,8 @@ async fn prepare(channels: Vec<Channel>, root: Option<String>) {
     .await;
 }
 
-/// Retries `call` until it succeeds. Also stops at an error such as "already exists", which shows that an earlier
-/// attempt took effect although its response was lost.
+/// Retries `call` until it succeeds. An error such as "already exists" also counts as success. Such an error shows that
+/// an earlier attempt took effect, although the response to that attempt was lost.
 async fn retry_until_done<T, F>(mut call: impl FnMut() -> F)
 where
     F: Future<Output = Result<T, Status>>,

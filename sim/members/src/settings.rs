@@ -14,12 +14,15 @@ pub const CLIENT_PORT: u16 = 2379;
 /// Port on which members listen for peers.
 pub const PEER_PORT: u16 = 2380;
 
-/// Keepalive interval and keepalive timeout of client connections. A client therefore detects a partition within twice
-/// this time, and the server's side of the connection is cleaned up too.
+/// Duration that client connections use both as their keepalive interval and as their keepalive timeout. A client
+/// therefore detects a network partition within twice this time. The server's side of the broken connection is cleaned
+/// up too.
 pub const KEEPALIVE: Duration = Duration::from_secs(1);
 
-/// bcrypt cost of simulated members, the lowest possible. It does not affect races, which depend on the virtual time
-/// that a password check takes and not on its real CPU time.
+/// The bcrypt cost that simulated members use. It is the lowest cost that bcrypt allows.
+///
+/// The low cost hides no race conditions. Races depend on the virtual time that a password check takes, and not on its
+/// real CPU time.
 const BCRYPT_COST: u32 = 4;
 
 /// Number of concurrent password checks on one member, as on a machine with two free cores.
@@ -31,11 +34,12 @@ const TXN_OPS_MAX: usize = 128;
 /// etcd's default for `--max-request-bytes`.
 const REQUEST_BYTES_MAX: usize = 1_572_864;
 
-/// Returns the configuration of the member with the given number and address.
+/// Returns the server configuration of the member with the number `member` and the IP address `address`.
 ///
-/// `created` lists the addresses of the initial members, which are numbered from 1. A member with any other number
-/// joins the existing cluster. A member's number is also its member ID, so that logs and reports need no mapping
-/// between the two.
+/// `created` lists the addresses of the members with which the cluster was created. Those members are numbered from 1.
+/// If `member` is not one of their numbers, the member is configured to join the existing cluster.
+///
+/// A member's number is also its member ID, so logs and reports can use the same value for both.
 pub fn settings((member, address): (u64, IpAddr), created: &[IpAddr]) -> Config {
     let created = (1..).zip(created.iter().copied());
     let joins = created.clone().all(|(id, _)| id != member);
@@ -72,7 +76,7 @@ pub fn settings((member, address): (u64, IpAddr), created: &[IpAddr]) -> Config 
     }
 }
 
-/// Returns a client channel that connects to the first of `addresses` to respond.
+/// Returns a client channel that connects to one of `addresses`. It uses the address that responds first.
 ///
 /// # Panics
 /// Panics if `addresses` is empty.

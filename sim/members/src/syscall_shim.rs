@@ -24,7 +24,8 @@ type Syscall =
 /// Cached address of libc's own `syscall`. Null until first use.
 static LIBC_SYSCALL: AtomicPtr<c_void> = AtomicPtr::new(std::ptr::null_mut());
 
-/// Overrides libc's `syscall`.
+/// Replaces libc's `syscall` function. It redirects the `getrandom` system call to madsim's deterministic generator,
+/// and passes all other system calls on to libc.
 ///
 /// # Safety
 /// As with libc's function, the arguments must be valid for the system call `number`.
@@ -65,7 +66,8 @@ fn fail(error: c_int) -> c_long {
     -1
 }
 
-/// Ensures that the `syscall` override is linked into the program. Call this before the first simulation.
+/// Makes sure that the linker keeps this module's replacement for libc's `syscall` function. Call this before the first
+/// simulation.
 pub fn install() {
     std::hint::black_box(syscall as *const ());
 }

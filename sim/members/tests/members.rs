@@ -13,8 +13,8 @@ use std::time::Duration;
 use tokio::time::{sleep, timeout};
 use tonic::{Code, Request, Status};
 
-/// Runs `test` once for each of a few seeds, each time on its own thread. The test runs on a madsim node that has an IP
-/// address, so that it can connect to the cluster.
+/// Runs `test` with each of a few seeds. Each seed gets its own thread. Within the simulation, the test runs on a
+/// madsim node that has an IP address, so that the test can connect to the cluster.
 fn on_seeds<F: Future<Output = ()> + 'static>(test: fn(Handle) -> F) {
     for seed in 1..=3 {
         let run = move || {

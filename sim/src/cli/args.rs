@@ -58,7 +58,7 @@ pub(crate) enum SimulatorCommand {
         #[command(flatten)]
         output: OutputOptions,
     },
-    /// Minimises a failing test plan and saves it in scenarios/found (with --bug: in the report directory)
+    /// Minimises a failing test plan. Saves the result in scenarios/found, or in the report directory if --bug is given
     Shrink {
         #[command(flatten)]
         what: PlanArgs,
@@ -90,10 +90,12 @@ pub(crate) enum SimulatorCommand {
         #[command(flatten)]
         output: OutputOptions,
     },
-    /// Enables each planted (deliberate) bug in turn, and reports which checked property detected it and how quickly
+    /// Enables each planted (deliberate) bug in turn. Reports which correctness property detected the bug, and how
+    /// quickly
     #[command(after_help = planted_bugs_help())]
     Bugs(BugsArgs),
-    /// Writes an HTML report of a stored history, or summarises a directory of `run` or `fuzz` results
+    /// Writes an HTML report for a history file. If given a directory of results from `run` or `fuzz`, summarises them
+    /// instead
     Report {
         /// History file, or directory of results
         run: PathBuf,
@@ -102,8 +104,8 @@ pub(crate) enum SimulatorCommand {
     },
     /// Lists the scenarios
     Scenarios {
-        /// Exports each scenario as a file into this directory instead of listing them. `run` looks for scenario files
-        /// in a directory named scenarios
+        /// Writes each scenario to a file in this directory, instead of listing the scenarios. Note that the `run`
+        /// command looks for scenario files in a directory named "scenarios"
         #[arg(long, value_name = "DIR")]
         export: Option<PathBuf>,
         #[command(flatten)]
@@ -126,14 +128,14 @@ pub(crate) enum SimulatorCommand {
 pub(crate) struct FuzzArgs {
     #[command(flatten)]
     pub(crate) seeds: SeedArgs,
-    /// Stops after M minutes; without --seeds, it starts at seed 1
+    /// Stops after M minutes. If --seeds is not given, fuzzing starts at seed 1
     #[arg(long, value_name = "M", value_parser = parse_minutes)]
     pub(crate) minutes: Option<Duration>,
     /// Resumes the interrupted fuzz command whose results are in the report directory
     #[arg(long)]
     pub(crate) resume: bool,
-    /// Does not minimise failing plans. By default, the first few failing plans for each violated property are
-    /// minimised and saved in scenarios/found
+    /// Turns off the minimising of failing plans. Without this flag, the first few failing plans for each violated
+    /// property are minimised and saved in scenarios/found
     #[arg(long)]
     pub(crate) no_shrink: bool,
     #[arg(long, value_name = "P", help = profile_help("Profile of the generated plans"), value_parser = parse_profile, default_value = "default")]
@@ -155,10 +157,10 @@ pub(crate) struct BugsArgs {
     pub(crate) random: bool,
     #[command(flatten)]
     pub(crate) seeds: SeedArgs,
-    /// Minimises each failing plan and reports how many calls remain
+    /// Minimises each plan that detects a bug, and reports how many calls the minimised plan has
     #[arg(long, requires = "random")]
     pub(crate) shrink: bool,
-    /// Time limit for each bug in minutes, with --random
+    /// Time limit for the search for each bug, in minutes; requires --random
     #[arg(long, value_name = "M", value_parser = parse_minutes, requires = "random")]
     pub(crate) minutes: Option<Duration>,
     #[command(flatten)]
@@ -169,7 +171,7 @@ pub(crate) struct BugsArgs {
     output: OutputOptions,
 }
 
-/// Arguments that select one plan and its seed, for `replay` and `shrink`.
+/// Command-line arguments of the `replay` and `shrink` commands that select one test plan and the seed to run it with.
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct PlanArgs {
     /// Plan to run: a plan file, a scenario's name or a seed. A seed selects a generated plan, unless --scenario names
@@ -181,14 +183,14 @@ pub(crate) struct PlanArgs {
     pub(crate) scenario: Option<String>,
     #[arg(long, value_name = "P", help = profile_help("Profile of the plan to generate if the argument is a seed"), value_parser = parse_profile, conflicts_with = "scenario")]
     pub(crate) profile: Option<FuzzProfile>,
-    /// Seed for a plan file [default: the first seed that the file lists]
+    /// Seed with which to run a plan file [default: the first seed that the file lists]
     #[arg(long, value_name = "N")]
     pub(crate) seed: Option<u64>,
 }
 
 impl SimulatorArgs {
-    /// Returns the options that are shared between commands. Options that the given command does not accept have their
-    /// default values.
+    /// Returns the values of the options that several commands share. If the command on the command line does not
+    /// accept one of these options, that option has its default value.
     pub(crate) fn options(&self) -> CommonOptions {
         let (server, jobs, kept, output) = match &self.command {
             None => return self.options.clone(),
@@ -250,7 +252,7 @@ fn parse_profile(name: &str) -> Result<FuzzProfile, String> {
     FuzzProfile::named(name).ok_or_else(|| format!("unknown profile; expected one of {names}"))
 }
 
-/// Returns the comma-separated names of the models for Jepsen histories.
+/// Returns the names of the models with which a Jepsen history can be checked, separated by commas.
 fn model_names() -> String {
     Object::ALL.map(Object::name).join(", ")
 }
@@ -268,7 +270,7 @@ fn parse_model(name: &str) -> Result<Object, String> {
 /// One of several equal parts of a seed range, as given by `--shard I/N`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct SeedShard {
-    /// Number of this shard, from 1 to `of`.
+    /// Number of this shard, starting at 1. The field `of` holds the total number of shards.
     number: u64,
     of: u64,
 }
@@ -283,8 +285,8 @@ pub(crate) struct SeedSequence {
 }
 
 impl SeedSequence {
-    /// Returns the seeds that belong to `shard`, or all of `seeds` if `shard` is `None`. With n shards, each gets every
-    /// n-th seed, so that all shards take about equally long.
+    /// Returns the seeds in `seeds` that belong to `shard`, or all of `seeds` if `shard` is `None`. If there are n
+    /// shards, each shard gets every n-th seed, so that all shards take about equally long to run.
     pub(crate) fn of(seeds: &RangeInclusive<u64>, shard: Option<SeedShard>) -> SeedSequence {
         let SeedShard { number, of } = shard.unwrap_or(SeedShard { number: 1, of: 1 });
         let all = (seeds.end() - seeds.start()).saturating_add(1);

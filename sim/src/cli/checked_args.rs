@@ -17,10 +17,10 @@ const DEFAULT_REPORT_DIRECTORY: &str = "reports/latest";
 pub(crate) struct ValidatedArgs {
     /// Planted bugs selected by `--bug`; empty without that flag.
     pub(crate) bugs: Vec<Bug>,
-    /// Value of `--bug` as given, for passing on to child processes.
+    /// The value of `--bug` exactly as the user typed it. It is passed on to child processes.
     pub(crate) bug_name: Option<String>,
-    /// Whether to ignore the outcomes that a scenario's steps expect, and check only the properties that apply to every
-    /// run.
+    /// Whether to check only the general correctness properties, which apply to every run. If true, the expected
+    /// outcomes that a scenario states for its own steps are not checked.
     pub(crate) general: bool,
     /// Number of runs to execute in parallel.
     pub(crate) jobs: usize,
@@ -32,11 +32,12 @@ pub(crate) struct ValidatedArgs {
     pub(crate) program: String,
     /// Log filter directives, or `None` if logging is off.
     pub(crate) log: Option<String>,
-    /// Whether to write each run's event trace to a file next to its history file.
+    /// Whether to write the event trace of each run to a file, which is stored next to the run's history file.
     pub(crate) keep_trace: bool,
     /// Whether to execute the runs in reverse order.
     pub(crate) backwards: bool,
-    /// Whether to describe every run, not only those whose verdict is not "ok".
+    /// Whether to print the details of every run. If false, details are printed only for runs whose verdict is not
+    /// "ok".
     pub(crate) details: bool,
 }
 
@@ -79,8 +80,8 @@ impl ValidatedArgs {
         })
     }
 
-    /// Returns the planted bugs to enable, one at a time; all runs are repeated for each element. Without `--bug`, the
-    /// list has the single element `None`.
+    /// Returns the list of planted bugs to test. All runs are repeated once for each element of the list, with only
+    /// that bug enabled. If `--bug` was not given, the list has the single element `None`, which means no bug.
     pub(crate) fn bug_runs(&self) -> Vec<Option<Bug>> {
         if self.bugs.is_empty() {
             vec![None]
@@ -89,8 +90,9 @@ impl ValidatedArgs {
         }
     }
 
-    /// Returns the options for a fast run with the planted bug `bug`. Such a run records no raft messages and checks
-    /// only the members' events, so its verdict has no detailed explanation.
+    /// Returns the options for a faster run, with the planted bug `bug` enabled if one is given. Such a run does not
+    /// record raft messages, and only the events that the members recorded are checked. Its verdict therefore has no
+    /// detailed explanation.
     pub(crate) fn brief_options(&self, bug: Option<Bug>) -> RunOptions {
         RunOptions {
             brief: true,
@@ -98,7 +100,7 @@ impl ValidatedArgs {
         }
     }
 
-    /// Returns the options for a run with the planted bug `bug`.
+    /// Returns the options for a simulation run. `bug` is the planted bug to enable in that run, if any.
     pub(crate) fn options(&self, bug: Option<Bug>) -> RunOptions {
         RunOptions {
             bug,
@@ -110,8 +112,8 @@ impl ValidatedArgs {
     }
 }
 
-/// Returns the command with which a user starts this program: `cargo run --` if `CARGO_MANIFEST_DIR` is set, otherwise
-/// `argv[0]`.
+/// Returns the command that the user can type to start this program. This is `cargo run --` if `manifest_dir` (the
+/// value of `CARGO_MANIFEST_DIR`) is set. Otherwise it is `argv0`, the name under which the program was started.
 fn program_command(manifest_dir: Option<OsString>, argv0: Option<OsString>) -> String {
     match argv0 {
         Some(argv0) if manifest_dir.is_none() => argv0.to_string_lossy().into_owned(),
@@ -119,8 +121,8 @@ fn program_command(manifest_dir: Option<OsString>, argv0: Option<OsString>) -> S
     }
 }
 
-/// Returns the planted bug with the name `slug`, or all of its variants. Returns an error message if no bug has that
-/// name.
+/// Returns the planted bugs that the name `slug` selects. The name of a bug with several variants selects all of those
+/// variants. Returns an error message if no bug has that name.
 pub(crate) fn bugs_by_slug(slug: &str) -> Result<Vec<Bug>, String> {
     let bugs = Bug::named(slug);
     if bugs.is_empty() {
@@ -129,9 +131,10 @@ pub(crate) fn bugs_by_slug(slug: &str) -> Result<Vec<Bug>, String> {
     Ok(bugs)
 }
 
-/// Converts a log level to filter directives, or to `None` if logging is off. A level without a target, such as
-/// `debug`, applies only to this project's crates. Dependencies are limited to warnings, because some of them trace
-/// every byte.
+/// Converts the value of `--log-level` to log filter directives. Returns `None` if logging is off.
+///
+/// A plain level such as `debug` applies only to this project's crates. Other crates then log only warnings and errors,
+/// because some of them log every byte at the trace level.
 fn log_directives(level: &str) -> Result<Option<String>, String> {
     let project_only = |level: &str| Some(format!("warn,gatehouse={level},gatehouse_sim={level}"));
     let filter = match level {

@@ -11,20 +11,22 @@ use std::path::{Path, PathBuf};
 /// Maximum length of a comment line in a saved plan, in characters.
 const COMMENT_WIDTH: usize = 118;
 
-/// Directory and name under which a plan can be saved.
+/// A directory and a file name under which a test plan can be saved.
 pub(crate) struct PlanDestination {
-    /// Directory for the plan. It is created only if its parent exists, because a missing parent means that the program
-    /// is not running in a checkout of the repository.
+    /// Directory in which to save the plan. If the directory is missing, it is created, but its parent is not. A
+    /// missing parent means that the program is not running in a checkout of the repository.
     pub(crate) directory: PathBuf,
     /// Preferred name of the plan. A number is appended if another plan already has this name.
     pub(crate) name: String,
 }
 
-/// Saves `plan` to the first of `destinations` that works, renames the plan to match its file, and returns the file's path.
-/// `origin` describes where the plan came from, for the header comment.
+/// Saves `plan` to a file and returns the file's path. The `destinations` are tried in order until one works. The
+/// plan's name is changed to match the file name.
+///
+/// `origin` describes where the plan came from. It is written into the comment at the top of the file.
 ///
 /// # Errors
-/// Returns an error that lists the failure of each destination if none of them works.
+/// Returns an error if no destination works. The error lists the failure of each destination.
 pub(crate) fn save(
     plan: &mut Plan,
     origin: &str,

@@ -3,7 +3,8 @@
 use clap::ValueEnum;
 use std::path::PathBuf;
 
-/// All shared option groups. Some commands accept only a subset of them.
+/// All command-line options that several commands share. The options are divided into groups, and some commands accept
+/// only some of the groups.
 #[derive(Clone, Debug, Default, clap::Args)]
 pub(crate) struct CommonOptions {
     #[command(flatten)]
@@ -18,18 +19,20 @@ pub(crate) struct CommonOptions {
     pub(crate) output: OutputOptions,
 }
 
-/// Options that select a planted bug and the checks to apply.
+/// Command-line options that select which planted bug is enabled, and which checks are applied to a run.
 #[derive(Clone, Debug, Default, clap::Args)]
 pub(crate) struct SimulationOptions {
-    /// Enables a planted (deliberate) bug by name: SLUG for all of its variants, or SLUG/x for variant x only
+    /// Enables a planted (deliberate) bug. SLUG is the bug's name, and selects all variants of the bug. SLUG/x selects
+    /// only variant x
     #[arg(long, value_name = "SLUG[/x]")]
     pub(crate) bug: Option<String>,
-    /// Ignores the outcomes that a scenario's steps expect, and checks only the properties that apply to every run
+    /// Checks only the general correctness properties, which apply to every run. The expected outcomes that a scenario
+    /// states for its own steps are not checked
     #[arg(long)]
     pub(crate) general: bool,
 }
 
-/// Option for the number of parallel runs.
+/// Command-line option that sets the number of simulation runs to execute in parallel.
 #[derive(Clone, Debug, Default, clap::Args)]
 pub(crate) struct JobOptions {
     /// Number of runs to execute in parallel [default: number of processors]
@@ -37,23 +40,24 @@ pub(crate) struct JobOptions {
     pub(crate) jobs: Option<u16>,
 }
 
-/// Options for the report directory and the log.
+/// Command-line options that set the report directory and the log level.
 #[derive(Clone, Debug, Default, clap::Args)]
 pub(crate) struct ReportOptions {
-    /// Directory for the histories of failing runs, and of each scenario's first run [default: reports/latest]
+    /// Directory in which histories are stored. A history is stored for every failing run, and for the first run of
+    /// each scenario [default: reports/latest]
     #[arg(long, value_name = "DIR")]
     pub(crate) report: Option<PathBuf>,
-    /// Logs to stderr with virtual timestamps: off, error, warn, info, debug, trace, or directives such as
-    /// gatehouse=debug [default: RUST_LOG, else off]
+    /// Level of the log on stderr: off, error, warn, info, debug, trace, or directives such as gatehouse=debug.
+    /// Timestamps are in virtual time [default: RUST_LOG, else off]
     #[arg(long, value_name = "LEVEL")]
     pub(crate) log_level: Option<String>,
 }
 
-/// Hidden options for the determinism check. The `twice` command passes them to the two child processes whose runs it
-/// compares.
+/// Command-line options that only the determinism check uses. They are hidden from the help text. The `twice` command
+/// starts two child processes, passes these options to them, and compares their runs.
 #[derive(Clone, Debug, Default, clap::Args)]
 pub(crate) struct DeterminismOptions {
-    /// Writes each run's event trace to a file next to its history file
+    /// Writes the event trace of each run to a file next to the run's history file
     #[arg(long, hide = true)]
     pub(crate) keep_trace: bool,
     /// Executes the runs in reverse order

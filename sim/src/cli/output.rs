@@ -9,7 +9,7 @@ use std::io::{self, Write};
 use std::path::Path;
 use std::time::Duration;
 
-/// JSON output line for one run.
+/// The result of one simulation run, in the form in which it is printed as a line of JSON.
 #[derive(Serialize)]
 struct RunJsonLine<'r> {
     scenario: &'r str,
@@ -31,7 +31,7 @@ struct RunJsonLine<'r> {
     commit: Option<&'static str>,
 }
 
-/// Formats a trace hash as 16 hex digits.
+/// Formats the hash of a run's event trace as 16 hex digits.
 pub(crate) fn format_hash(hash: u64) -> String {
     format!("{hash:016x}")
 }
@@ -42,7 +42,8 @@ pub(crate) fn json_line(out: &mut impl Write, object: &impl Serialize) -> io::Re
     out.write_all(b"\n")
 }
 
-/// Prints one run as a JSON line.
+/// Prints the result of one simulation run as a line of JSON. `history` is the path of the run's history file, if it
+/// was stored.
 pub(crate) fn json_run(
     out: &mut impl Write,
     run: &FinishedRun,
@@ -117,10 +118,12 @@ struct ResultsRow {
     wall: Duration,
 }
 
-/// Results table of a batch of runs, with one row per scenario and planted bug.
+/// Table of the results of a batch of simulation runs. It has one row for each combination of a scenario and a planted
+/// bug.
 #[derive(Default)]
 pub(crate) struct ResultsTable {
-    /// Whether the time columns show the sum of the runs' own durations (CPU time) instead of elapsed time.
+    /// Whether the table's time columns show CPU time, which is the sum of the durations of the individual runs. If
+    /// false, they show elapsed time.
     shows_cpu_time: bool,
     rows: Vec<ResultsRow>,
     marks: CoverageCounts,
@@ -129,8 +132,9 @@ pub(crate) struct ResultsTable {
 }
 
 impl ResultsTable {
-    /// Creates a table whose time columns sum the runs' own durations instead of showing elapsed time. It is meant for
-    /// results from several `fuzz` invocations or machines.
+    /// Creates a table whose time columns show CPU time instead of elapsed time. CPU time is the sum of the durations
+    /// of the individual runs. Use this table to combine results from several invocations of `fuzz`, or from several
+    /// machines.
     pub(crate) fn with_cpu_time() -> ResultsTable {
         ResultsTable {
             shows_cpu_time: true,
@@ -138,7 +142,8 @@ impl ResultsTable {
         }
     }
 
-    /// Adds a run to the table. `jobs` is the number of parallel runs, by which the run's wall time is divided.
+    /// Adds a run to the table. `jobs` is the number of runs that were executed in parallel. The run's wall time is
+    /// divided by `jobs`, so that the total approximates the elapsed time.
     pub(crate) fn add(&mut self, run: &RunSummary<'_>, jobs: u32) {
         let bug = run.bug.map(|bug| format!(" +{bug}")).unwrap_or_default();
         let name = format!("{}{bug}", run.scenario);
@@ -163,8 +168,9 @@ impl ResultsTable {
         }
     }
 
-    /// Returns a suffix for the progress line: seeds per minute, the number of coverage points reached, and the number
-    /// of failed runs.
+    /// Returns the statistics that are appended to the progress line. They are the number of seeds run per minute, the
+    /// number of coverage points reached, and the number of failed runs. A coverage point is a rare situation whose
+    /// occurrences the simulator counts.
     pub(crate) fn summary(&self) -> String {
         let seeds = self.rows.iter().map(|row| row.seeds).sum();
         let wall = self.rows.iter().map(|row| row.wall).sum();
@@ -177,15 +183,16 @@ impl ResultsTable {
         )
     }
 
-    /// Returns the names of the coverage points (rare situations) and delay windows (points where a delay can be
-    /// injected) that no run reached.
+    /// Returns the names of the coverage points and delay windows that no run reached. A coverage point is a rare
+    /// situation whose occurrences the simulator counts. A delay window is a place in the server's code where the
+    /// simulator can add a delay.
     pub(crate) fn missed(&self) -> Vec<&str> {
         let missed = self.marks.iter().filter(|(_, count)| **count == 0);
         missed.map(|(name, _)| name.as_str()).collect()
     }
 
-    /// Prints the table. If `show_missed` is set, also lists the coverage points and delay injection points that no run
-    /// reached.
+    /// Prints the table. If `show_missed` is true, also lists the coverage points (rare situations that the simulator
+    /// counts) and the delay injection points that no run reached.
     pub(crate) fn print(&self, out: &mut impl Write, show_missed: bool) -> io::Result<()> {
         let width = self
             .rows

@@ -17,7 +17,8 @@ pub(crate) struct ProgressDisplay {
     done: usize,
     /// Time limit after which no new run starts.
     time_limit: Option<Duration>,
-    /// Time of the last progress line, or `None` if no lines are printed.
+    /// Time at which the last progress line was printed. It is `None` if progress is not printed as lines, for example
+    /// because a progress bar is shown.
     last_line_at: Option<Instant>,
 }
 
@@ -66,7 +67,8 @@ impl ProgressDisplay {
         }
     }
 
-    /// Counts one finished run. `note` supplies extra text and is called only if the display is updated.
+    /// Records that one more run has finished. `note` returns extra text for the progress display, and is called only
+    /// if the display is updated.
     pub(crate) fn advance(&mut self, note: impl FnOnce() -> String) {
         self.done += 1;
         let is_due = self
@@ -105,12 +107,12 @@ impl ProgressDisplay {
         }
     }
 
-    /// Hides the bar while `print` writes to the same terminal.
+    /// Hides the progress bar while `print` writes to the terminal.
     pub(crate) fn suspend<T>(&self, print: impl FnOnce() -> T) -> T {
         self.bar.suspend(print)
     }
 
-    /// Removes the bar from the terminal.
+    /// Removes the progress bar from the terminal.
     pub(crate) fn clear(&self) {
         self.bar.finish_and_clear();
     }

@@ -9,7 +9,8 @@ use std::collections::BTreeSet;
 use std::fs::File;
 use std::path::{Path, PathBuf};
 
-/// The report directory, with a record of what the current batch has stored in it.
+/// The directory in which a command stores the histories of its runs. This type also remembers which histories the
+/// current command has stored there.
 pub(crate) struct ReportDirectory {
     directory: PathBuf,
     seen: BTreeSet<(String, Option<&'static str>)>,
@@ -17,8 +18,8 @@ pub(crate) struct ReportDirectory {
 }
 
 impl ReportDirectory {
-    /// Opens `directory`, creating it if necessary. It tests write access at once, so that no runs are wasted on
-    /// histories that cannot be stored.
+    /// Opens the report directory `directory`, creating it if necessary. Also tests that the directory is writable, so
+    /// that the command fails before it spends time on runs whose histories it cannot store.
     ///
     /// # Errors
     /// Returns an error if the directory cannot be created or written to.
@@ -38,7 +39,8 @@ impl ReportDirectory {
         })
     }
 
-    /// Stores the run's history if the run failed or is the first of its scenario. Returns the path if it was stored.
+    /// Writes the run's history to a file if the run failed, or if it is the first run of its scenario. Returns the
+    /// path of the file, or `None` if no file was written.
     ///
     /// # Errors
     /// Returns an error if a file cannot be written.
@@ -68,8 +70,8 @@ impl ReportDirectory {
         Ok(Some(path))
     }
 
-    /// Backs up the history that an earlier command stored at `path`, together with its plan file. The copies are named
-    /// `<name>.<n>`, with the first unused number n.
+    /// Backs up the history file at `path`, which an earlier command wrote, and the plan file next to it. The backups
+    /// are named `<name>.<n>.jsonl` and `<name>.<n>.toml`, where `n` is the first unused number from 2 upwards.
     fn back_up(&self, path: &Path, name: &str) -> Result<(), HistoryError> {
         let mut paths = (2..).map(|number| self.directory.join(format!("{name}.{number}.jsonl")));
         let backup = paths
@@ -115,8 +117,10 @@ impl ReportDirectory {
 
 /// Whether two histories with the same name and seed come from different plans.
 ///
-/// A run is determined by its build, plan and seed. If the commits match but the events differ, the plans must
-/// therefore differ. Raft messages are ignored, because not every command records them.
+/// A run is fully determined by the simulator's build, the plan and the seed. If both histories come from a build of
+/// the same Git commit but their events differ, the plans must differ.
+///
+/// The comparison ignores raft messages, because not every command records them.
 fn is_from_different_plan(stored: &History, new: &History) -> bool {
     let [a, b] = [stored, new].map(|history| {
         history
@@ -127,8 +131,8 @@ fn is_from_different_plan(stored: &History, new: &History) -> bool {
     stored.header.commit == new.header.commit && !a.eq(b)
 }
 
-/// Writes `plan` next to the history file `history`, so that it can be minimised without regenerating it from a seed.
-/// Returns the path of the plan.
+/// Writes `plan` to a file next to the history file `history`, and returns the path of the new file. With this file,
+/// the plan can be minimised later without being generated again from its seed.
 ///
 /// # Errors
 /// Returns an error if the file cannot be written.

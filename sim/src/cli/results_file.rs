@@ -13,8 +13,8 @@ use std::io::{self, BufRead as _, BufReader, Seek as _, SeekFrom, Write as _};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// Open results file of a `fuzz` invocation. It stays locked until the invocation ends, so that two invocations cannot
-/// interleave their lines.
+/// The open file in which a `fuzz` command stores the result of each run. The file stays locked until the command ends,
+/// so that two commands cannot interleave their lines.
 pub(crate) struct ResultsFile(File);
 
 /// Result of an earlier run, as read from a results file or rebuilt from its history.
@@ -41,7 +41,8 @@ pub(crate) struct StoredRunResult {
 }
 
 impl StoredRunResult {
-    /// Builds the result from the history stored in `file` and its recomputed verdict `verdict`.
+    /// Builds the result of a run from its history. `file` is the path of the history file, and `verdict` comes from
+    /// checking the history again.
     pub(crate) fn from_history(
         history: &History,
         verdict: Verdict,
@@ -133,7 +134,8 @@ impl ResultsFile {
         Ok(read(path, &File::open(path)?)?.0)
     }
 
-    /// Appends a run. The line is written in a single call, to make a partial line unlikely.
+    /// Appends the result of a run to the file, as one line. The line is written with a single write call, so that a
+    /// partly written line is unlikely.
     ///
     /// # Errors
     /// Returns an error if the write fails.
@@ -172,8 +174,11 @@ fn open_locked(path: &Path) -> io::Result<File> {
     }
 }
 
-/// Copies the file's contents, if any, to a backup file with the next unused number, and returns the backup's path.
-/// Renaming would not work, because this process's lock would move with the file.
+/// Copies the contents of `file` to a new, numbered backup file, and returns the path of the backup. Returns `None` if
+/// `file` is empty.
+///
+/// The file is copied instead of renamed because this process holds a lock on it. After a rename, the lock would be on
+/// the backup.
 fn back_up(path: &Path, file: &mut File) -> io::Result<Option<PathBuf>> {
     if file.metadata().map_err(with_path(path))?.len() == 0 {
         return Ok(None);
@@ -192,7 +197,7 @@ fn back_up(path: &Path, file: &mut File) -> io::Result<Option<PathBuf>> {
     }
 }
 
-/// Returns the runs in a results file, and the length in bytes of its complete lines.
+/// Reads a results file. Returns the runs in it, and the file's length in bytes without any incomplete last line.
 fn read(path: &Path, file: &File) -> io::Result<(Vec<StoredRunResult>, u64)> {
     let (mut runs, mut complete_len, mut number) = (Vec::new(), 0, 0);
     let mut lines = BufReader::new(file);

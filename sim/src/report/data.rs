@@ -19,10 +19,10 @@ pub(super) struct ReportData {
     property: Option<String>,
     pub(super) sentence: String,
     headline: String,
-    /// Details of the verdict, shown below the report's headline as pairs of caption and text.
+    /// Details of the verdict, which the report shows below its headline. Each element is a caption and its text.
     details: Vec<(String, String)>,
     explanation: Vec<String>,
-    /// Call numbers of the client calls that the verdict refers to.
+    /// Numbers of the client calls that the checker's verdict names as part of the failure.
     named: Vec<u64>,
     again: Vec<String>,
     pub(super) calls: Vec<ReportCall>,
@@ -50,8 +50,8 @@ pub(super) struct ReportCall {
     /// Kind of outcome: `ok`, `refused` or `unknown`.
     end: &'static str,
     pub(super) outcome: String,
-    /// Index of the call's raft log entry. For a call without an entry, such as a read, the applied index at which it
-    /// was served.
+    /// Log index that belongs to the call. If the call has a raft log entry, this is the index of that entry.
+    /// Otherwise, as for a read, it is the applied index of the state from which the call was answered.
     index: Option<u64>,
 }
 
@@ -73,13 +73,15 @@ struct ReportLogEntry {
     call: Option<u64>,
     kind: String,
     user: String,
-    /// Auth revision in the log entry's request header: the revision at which the proposing member looked up the user.
-    /// In contrast, `revision` is the auth revision after the entry was applied.
+    /// Auth revision that was current when the proposing member looked up the caller. It is taken from the request
+    /// header of the log entry.
+    ///
+    /// It can differ from the field `revision`, which is the auth revision after the entry was applied.
     header: u64,
     revision: u64,
     decision: String,
-    /// Members that got a different result from applying this log entry than the first member to apply it, each with
-    /// its result.
+    /// Members that disagree about the result of this log entry, each with the result that it got. Results are compared
+    /// with that of the first member that applied the entry.
     others: Vec<(u64, String)>,
 }
 
@@ -128,7 +130,8 @@ impl ReportData {
 }
 
 impl ReportCall {
-    /// Returns the pending call that an `Invoke` event starts, or `None` for any other event.
+    /// Builds the report's entry for a call from the `Invoke` event that starts the call. The entry has no outcome yet.
+    /// Returns `None` if `event` is of another kind.
     fn from_invoke(at: u64, event: &What) -> Option<ReportCall> {
         let What::Invoke {
             call,
@@ -159,7 +162,7 @@ impl ReportCall {
 #[derive(Default)]
 struct ReportDataBuilder {
     calls: Vec<ReportCall>,
-    /// Maps the request id in a raft log entry to the number of the client call that proposed the entry.
+    /// Maps each request id found in the raft log to the number of the client call that caused that log entry.
     calls_by_request_id: BTreeMap<u64, u64>,
     members: Vec<MemberTimeline>,
     entries: BTreeMap<u64, ReportLogEntry>,

@@ -49,8 +49,8 @@ pub fn page(history: &History, verdict: &Verdict, again: &[String]) -> String {
     page_with_plan(history, verdict, again, None)
 }
 
-/// Returns the HTML report like `page`, and also shows the plan's TOML text next to the summary of the run's main
-/// events.
+/// Returns the same HTML report as the function `page`, with one addition. The report shows `plan`, the TOML text of
+/// the plan, next to the summary of the run's main events.
 pub fn page_with_plan(
     history: &History,
     verdict: &Verdict,

@@ -16,13 +16,15 @@ pub(super) struct SummaryEvent {
     /// Virtual time of the event, formatted for display.
     pub(super) at: String,
     pub(super) what: String,
-    /// Whether the verdict refers to this event.
+    /// Whether the checker's verdict names this event as part of the failure.
     named: bool,
 }
 
-/// Returns the events for the run's summary, in time order. They are the calls that the verdict refers to (`named`),
-/// and the latest faults, auth changes and writes before those calls ended. Other calls are included if there are few
-/// of them.
+/// Selects the events for the short summary of a run, and returns them in time order.
+///
+/// The summary contains the calls that the verdict names; `named` holds their numbers. It also contains the last few
+/// faults, auth changes and writes that began before those calls ended. If the run has only a few other calls, they are
+/// included too.
 pub(super) fn summary_events(data: &ReportData, named: &[u64]) -> Vec<SummaryEvent> {
     let (verdict_calls, mut others): (Vec<&ReportCall>, Vec<&ReportCall>) = data
         .calls
@@ -84,8 +86,10 @@ fn is_member(word: &str) -> bool {
         .is_some_and(|number| number.parse::<u64>().is_ok())
 }
 
-/// Whether the call was made by one of the plan's clients. This excludes calls of the setup, calls of the final
-/// liveness check, and steps that a member executes on behalf of a client that waits for a lock.
+/// Whether the call was made by one of the clients that the plan defines.
+///
+/// This is false for the simulator's own calls, which set up the cluster and check its liveness. It is also false for
+/// the internal requests that a member makes while it executes a client's lock call.
 fn is_from_plan_client(call: &ReportCall) -> bool {
     call.client != "setup" && !call.client.starts_with("liveness") && !call.client.contains(" by n")
 }

@@ -15,7 +15,7 @@ pub struct RunSpec {
     pub plan: Arc<Plan>,
     /// Seed from which all random choices of the run are derived.
     pub seed: u64,
-    /// Planted bug, logging and checks for the run.
+    /// Options of the run: the planted bug to enable, the logging, and the checks to make.
     pub options: RunOptions,
 }
 
@@ -25,7 +25,10 @@ pub fn run_all(work: &[RunSpec], jobs: usize, each: impl FnMut(FinishedRun) -> C
     run_each(work.len(), |number| work[number].clone(), jobs, each);
 }
 
-/// Executes `count` runs like `run_all`, but creates each one on demand by calling `work` with its index.
+/// Executes `count` simulation runs, up to `jobs` of them in parallel, and passes each result to `each`.
+///
+/// Unlike `run_all`, it takes no prepared list of runs. It calls `work` with an index from `0..count` whenever it needs
+/// the next run.
 pub fn run_each(
     count: usize,
     work: impl Fn(usize) -> RunSpec + Sync,

@@ -17,13 +17,14 @@ use std::sync::Arc;
 pub(crate) struct RunContext {
     /// Plan being run: a scenario or a generated plan.
     pub(crate) plan: Arc<Plan>,
-    /// Seed for every random choice that the plan leaves open.
+    /// Seed for all random choices of the run, such as a delay for which the plan gives only a range.
     pub(crate) seed: u64,
     /// Simulated members and the network that connects them to each other and to the clients.
     pub(crate) cluster: SimulatedCluster,
     /// Recorder of the run's history.
     pub(crate) recorder: HistoryRecorder,
-    /// Progress of the plan steps that have a `label`. Other steps and faults can wait for such a step by its label.
+    /// Tracks which labelled steps have started and finished. A step in a plan can have a `label`, so that other steps
+    /// and faults can wait for it.
     pub(crate) labels: StepLabels,
 }
 
@@ -37,13 +38,15 @@ impl RunContext {
         RecordingClient::new(&self.client_environment(), name, user)
     }
 
-    /// Returns this run as the [`ClientEnvironment`] trait object that clients use.
+    /// Returns this context as a [`ClientEnvironment`], the trait through which the simulated clients access the run.
     pub(crate) fn client_environment(self: &Arc<Self>) -> Arc<dyn ClientEnvironment> {
         Arc::clone(self) as Arc<dyn ClientEnvironment>
     }
 
-    /// Resolves the selector `members` to one member number. If the selector is a list, its members are chosen
-    /// round-robin: `turn` is the position in the list, and each call increments it.
+    /// Chooses one member according to the selector `members`, and returns that member's number.
+    ///
+    /// If the selector is a list, successive calls go through the list round-robin. `turn` holds the current position
+    /// in the list, and this function increments it.
     pub(crate) fn choose(&self, members: &MemberSelector, turn: &mut usize, rng: &mut Rng) -> u64 {
         let size = self.cluster.size();
         match members {
@@ -73,7 +76,8 @@ impl RunContext {
         }
     }
 
-    /// Returns all eligible members except the leader. In a single-member cluster, returns that member.
+    /// Returns the members that may be the target of a call or fault, without the current leader. In a single-member
+    /// cluster, the only member is returned even if it is the leader.
     fn followers(&self) -> Vec<u64> {
         let leader = self.recorder.leader();
         let all = (1..=self.cluster.size()).filter(|member| self.is_eligible(*member));
@@ -83,10 +87,12 @@ impl RunContext {
 
     /// Whether `member` may be chosen as the target of a call or fault.
     ///
-    /// Spares are machines that can be added to the cluster during a run. In a plan without spares, every member is
-    /// eligible, because clients cannot know which are down. In a plan with spares, the member must have been added to
-    /// the cluster and must not be out of service. A spare that starts before it is added may wait for ever, and so
-    /// would its clients.
+    /// The answer depends on whether the plan has spares, which are machines that can be added to the cluster during a
+    /// run. In a plan without spares, every member may be chosen, because clients cannot know which members are down.
+    ///
+    /// In a plan with spares, the member must have been added to the cluster and must still be in service. The reason
+    /// is that a spare which starts before it is added may wait for ever. Clients that call it would then wait for ever
+    /// too.
     fn is_eligible(&self, member: u64) -> bool {
         let cluster = &self.plan.cluster;
         let has_been_added = member <= cluster.members || self.recorder.raft_id(member).is_some();

@@ -10,25 +10,29 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::time::{Instant, sleep_until};
 
-/// Longest injected delay that is not recorded as a fault in the history, in milliseconds. The checker's time limits
-/// for a fault-free cluster have two seconds of slack (`sim/judge/src/checker/disturbances.rs`), so they still hold
-/// with such a delay.
+/// Threshold above which an injected delay is recorded as a fault in the history, in milliseconds.
+///
+/// Shorter delays need no record. The checker allows a fault-free cluster two extra seconds in its time limits (see
+/// `sim/judge/src/checker/disturbances.rs`), which is enough to absorb them.
 const UNRECORDED_DELAY_MS_MAX: u64 = 1_000;
 
-/// Counts how often the server reaches each delay window (a point where the simulator can add a delay), and tracks when
-/// long delays end. Clones share the same state.
+/// Tracks the delays that the simulator injects into the server. It counts how often the server reaches each delay
+/// window (a point in the code where a delay can be added). It also remembers when the long delays end. Clones share
+/// the same state.
 #[derive(Clone)]
 pub(crate) struct DelayWindowTracker(Arc<Mutex<DelayWindowStats>>);
 
 #[derive(Default)]
 struct DelayWindowStats {
     counts: [u64; DelayWindow::ALL.len()],
-    /// Time by which all long injected delays that stall a whole member will have ended.
+    /// Time at which the last injected stall ends, or `None` if there has been no stall. A stall is a long delay that
+    /// blocks a whole member instead of a single request.
     held_until: Option<Instant>,
 }
 
 impl DelayWindowTracker {
-    /// Makes the simulation on the current thread inject the delays that the plan sets for the server's delay windows.
+    /// Starts injecting the delays that `plan` specifies into the simulation on the current thread. Each delay is added
+    /// at a delay window, which is a named point in the server's code.
     pub(crate) fn install(plan: &Plan, seed: u64, recorder: HistoryRecorder) -> DelayWindowTracker {
         let tracker = DelayWindowTracker(Arc::default());
         let counter = tracker.clone();
@@ -65,8 +69,10 @@ impl DelayWindowTracker {
         tracker
     }
 
-    /// Stops injecting delays, then waits until no member is stalled by a long delay. The time limits of the liveness
-    /// check assume that no member is stalled. The tracker keeps counting how often each delay window is reached.
+    /// Stops injecting delays into the server, then waits until every long delay that stalls a whole member has ended.
+    /// The wait is needed because the liveness check runs next, and its time limits do not allow for a stalled member.
+    ///
+    /// The tracker still counts how often the server reaches each delay window (a point where a delay can be added).
     pub(crate) async fn heal(&self) {
         let counter = self.clone();
         set_delay_fn(Some(Box::new(move |window, _| {
@@ -91,7 +97,8 @@ impl DelayWindowTracker {
         self.stats().counts[at] += 1;
     }
 
-    /// Returns how often each delay window has been reached so far, keyed by the window's name.
+    /// Returns how often the server has reached each delay window (a point where the simulator can add a delay), keyed
+    /// by the window's name.
     pub(crate) fn hit_counts(&self) -> CoverageCounts {
         let counts = self.stats().counts;
         DelayWindow::ALL

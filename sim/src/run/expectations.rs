@@ -13,7 +13,7 @@ use std::time::Duration;
 pub(crate) struct OutcomeCounts {
     /// Number of logins that returned a token.
     pub(crate) logins_ok: u64,
-    /// Number of logins that were rejected, not counting `Unavailable` errors.
+    /// Number of logins that were rejected. Logins that failed with `Unavailable` are not counted.
     pub(crate) logins_refused: u64,
     /// Number of key-value calls that succeeded.
     pub(crate) allowed: u64,
@@ -42,8 +42,8 @@ fn completed_calls(history: &History) -> impl Iterator<Item = (&str, &Op, &Outco
 }
 
 impl OutcomeCounts {
-    /// Counts the outcomes of the calls made by the plan's clients. Calls of the set-up and of the liveness check are
-    /// ignored.
+    /// Counts the outcomes of the calls made by the clients that the plan defines. It does not count the simulator's
+    /// own calls, which set up the cluster at the start and check its liveness at the end.
     pub(crate) fn count(plan: &Plan, history: &History) -> OutcomeCounts {
         let mut counts = OutcomeCounts::default();
         for (client, op, outcome) in completed_calls(history) {
@@ -64,8 +64,10 @@ impl OutcomeCounts {
         counts
     }
 
-    /// Returns a message that lists every outcome count and coverage point (`marks`) that is below its minimum in
-    /// `expect`. Returns `None` if all minimums were reached.
+    /// Checks the run against the minimum counts in `expect`. There are minimums for call outcomes, which `self`
+    /// counts, and for rare situations (coverage points), which `marks` counts.
+    ///
+    /// Returns a message that lists every count below its minimum, or `None` if all minimums were reached.
     pub(crate) fn shortfall(
         &self,
         expect: &RunExpectations,
@@ -103,22 +105,24 @@ impl OutcomeCounts {
     }
 }
 
-/// A period in which a retrying client received no definite response, that is, neither a success nor
-/// `PermissionDenied`.
+/// A period in which a client kept retrying a call without getting a definite response. A definite response is a
+/// success or `PermissionDenied`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ResponseGap {
     /// Name of the client.
     pub(crate) client: String,
-    /// Call number of the first call that the client sent in this period.
+    /// Number of the call with which the client's wait began.
     pub(crate) call: u64,
-    /// Length of the period without a definite response, in virtual time.
+    /// How long the client waited for a definite response (a success or `PermissionDenied`), in virtual time.
     pub(crate) duration: Duration,
 }
 
-/// Returns the longest time that any retrying client waited for a definite response before the faults were healed.
+/// Returns the longest time that a client had to wait for a definite response, that is, a success or
+/// `PermissionDenied`. Only clients that retry their calls are considered, and only the time until the faults were
+/// healed.
 ///
-/// A wait starts when a call is sent. It ends with the client's next success or `PermissionDenied`; other errors do not
-/// end it.
+/// A wait starts when the client sends a call. If the call fails with any other error, the wait continues through the
+/// retries.
 pub(crate) fn longest_gap(plan: &Plan, history: &History) -> Option<ResponseGap> {
     let mut client_by_call = BTreeMap::new();
     let mut waiting: BTreeMap<&str, (u64, u64)> = BTreeMap::new();

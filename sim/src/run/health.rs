@@ -14,8 +14,12 @@ pub(super) const SLOW_PROGRESS: &str = "P22";
 /// Id of the property "compaction and defragmentation cause no leader election".
 const MAINTENANCE: &str = "P23";
 
-/// Returns the first violation in `events` of P22 (a fault-free cluster serves every call and keeps its leader) or P23
-/// (maintenance causes no election). Returns `None` if there is none or the plan is not fault-free.
+/// Checks two properties of a run without faults, and returns the first violation in `events`. P22 says that the
+/// cluster serves every call and keeps its leader. P23 says that compaction and defragmentation cause no leader
+/// election.
+///
+/// Returns `None` if neither is violated, or if the properties do not apply, for example because the plan injects
+/// faults.
 pub(super) fn check(plan: &Plan, events: &[Event]) -> Option<Verdict> {
     if !plan.is_healthy() {
         return None;

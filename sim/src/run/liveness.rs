@@ -24,37 +24,39 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 use tonic::Status;
 
-/// Time that a member has to serve requests again after all faults are healed, in milliseconds. It applies to election
-/// timeouts of up to one second and is scaled up for longer ones.
+/// Time within which a member must serve requests again after all faults are healed, in milliseconds. If the election
+/// timeout is longer than one second, this time is increased in proportion.
 ///
-/// Measured over 20 seeds for each kind of fault, the first write took at most 3.0 s when both ends of a connection
-/// send keepalive pings.
+/// The value is based on a measurement with 20 seeds for each kind of fault, and with keepalive pings from both ends of
+/// each connection. The first write after the faults took at most 3.0 s.
 const RECOVERY_MS: u64 = 5_000;
 
-/// Time allowed for all responsive members to report the same applied index.
+/// Time allowed for all members to report the same applied index, in milliseconds. It applies as long as the members
+/// keep responding.
 ///
-/// The limit is generous because the applied index keeps advancing while short-lived tokens are in use and the network
-/// is slow. With a limit of 7 s, one of 6,000 generated plans failed.
+/// The limit is generous because the applied index can keep advancing. This happens when short-lived auth tokens are in
+/// use and the network is slow. With a limit of 7 s, one of 6,000 generated plans failed.
 const SAME_INDEX_MS: u64 = 60_000;
 
-/// Timeout of a single call of the liveness check, in milliseconds, before time for slow networks and disks is added. A
-/// call that times out is retried.
+/// Base timeout of a single call of the liveness check, in milliseconds. Extra time is added if the plan has a slow
+/// network or slow disks. A call that times out is retried.
 const CALL_MS: u64 = 2_000;
 
-/// Number of network round trips that a login and a write need on a new connection to a follower. The time limits allow
-/// for one disk sync per round trip.
+/// Number of network round trips that a client needs to connect to a follower, log in and write a key. When the
+/// liveness check computes its time limits, it adds the time of one disk sync to each round trip.
 const CALL_ROUND_TRIPS: u64 = 8;
 
-/// Number of round trips needed to reconnect, elect a leader, find the end of a follower's log, and then log in and
-/// write.
+/// Number of network round trips that a cluster may need to recover from faults and serve a client. The members
+/// reconnect and elect a leader, and the leader finds the end of a follower's log. Then the client logs in and writes.
 const RECOVERY_ROUND_TRIPS: u64 = 12 + CALL_ROUND_TRIPS;
 
 /// Time limits of the liveness check, in virtual time.
 #[derive(Clone, Copy)]
 struct LivenessLimits {
-    /// Maximum time from the healing of all faults until a member serves requests.
+    /// Maximum time that a member may take to serve requests again, counted from the moment at which all faults were
+    /// healed.
     service: Duration,
-    /// Maximum time until all members have reported the same applied index.
+    /// Maximum time that the liveness check waits for all members to report the same applied index.
     same_index: Duration,
     /// Timeout of a single call.
     call: Duration,
@@ -96,8 +98,8 @@ const INVALID_TOKEN: &str = "etcdserver: invalid auth token";
 /// Error message for a login when the cluster has reached its token limit.
 const TOO_MANY_REQUESTS: &str = "etcdserver: too many requests";
 
-/// etcd's error message for a JWT with an outdated auth revision. The liveness check gets it if a delayed auth change
-/// takes effect just after its JWT was issued.
+/// etcd's error message for a JWT with an outdated auth revision. The liveness check can receive this error if a
+/// delayed auth change takes effect just after the check has obtained its JWT.
 const OLD_REVISION: &str = "etcdserver: revision of auth store is old";
 
 /// TTL in seconds of the JWTs that the liveness check signs itself. It is long enough that they do not expire during
@@ -109,13 +111,14 @@ const ISSUED_TTL_S: u64 = 3_600;
 pub(crate) enum LivenessFailure {
     /// The cluster did not recover in time. The string describes the step that failed.
     TimedOut(String),
-    /// The plan's token limit prevents the liveness check from logging in. `docs/etcd-users.md`: "At that limit, a
-    /// login that does not end one of its own user's tokens is refused with `too many requests`."
+    /// The liveness check cannot log in, because the cluster already holds as many auth tokens as the plan allows.
+    /// `docs/etcd-users.md` describes this limit: "At that limit, a login that does not end one of its own user's
+    /// tokens is refused with `too many requests`."
     TokenLimitReached,
 }
 
-/// Checks that every voter serves requests again, then records the hash of each member's state at a common applied
-/// index.
+/// Runs the liveness check at the end of a run, after all faults are healed. It checks that every voter serves requests
+/// again. Then it records a hash of each member's state, all taken at the same applied index.
 ///
 /// # Errors
 /// Returns an error if a step does not succeed within its time limit, or if the plan's token limit prevents a login.
@@ -163,7 +166,8 @@ pub(crate) async fn check(context: &Arc<RunContext>) -> Result<(), LivenessFailu
     }
 }
 
-/// Client that checks whether one member serves a login and a write after all faults are healed.
+/// Client that the liveness check uses to test one member. After all faults are healed, it checks that the member
+/// serves a login and a write.
 struct LivenessClient {
     context: Arc<RunContext>,
     member: u64,
@@ -215,12 +219,15 @@ impl LivenessClient {
         }
     }
 
-    /// Returns the period, counted from the healing of all faults, during which this client responds to a rejected
-    /// token by logging in again.
+    /// Returns how long this client keeps logging in again when its auth token is rejected. The time is counted from
+    /// the moment at which all faults were healed.
     ///
-    /// The liveness check has one client per member, and all of them log in as the same user. If the per-user token
-    /// limit is lower than the number of members, the clients evict each other's tokens for as long as several are
-    /// running. `docs/etcd-users.md`: "The next login ends the token of this user that has been unused for longest".
+    /// A rejection can be legitimate. The liveness check runs one client per member, and all of these clients log in as
+    /// the same user. If that user may hold fewer tokens than there are members, each login can evict another client's
+    /// token. This goes on for as long as several clients are running, so the time is longer in that case.
+    ///
+    /// `docs/etcd-users.md` describes the eviction: "The next login ends the token of this user that has been unused
+    /// for longest".
     fn relogin_timeout(&self) -> Duration {
         if self.context.plan.tokens.per_user_max < self.context.cluster.size() {
             self.limits.same_index
@@ -229,17 +236,18 @@ impl LivenessClient {
         }
     }
 
-    /// Returns the JWT settings if the target member can verify JWTs but not sign them. The client must then sign its
-    /// own JWT instead of logging in.
+    /// Returns the JWT settings if this client has to sign its own JWT instead of logging in. That is the case if the
+    /// member under test can verify JWTs but has no key to sign them. Otherwise returns `None`.
     fn external_jwt_config(&self) -> Option<&JwtConfig> {
         let signed = self.context.plan.cluster.signed_tokens.as_ref();
         signed.filter(|signed| signed.verify_only.contains(&self.member))
     }
 
-    /// Retries `op` until it succeeds, or returns `None` once the member is no longer required to serve.
+    /// Sends `op` to this client's member, retries until the call succeeds, and returns the completed call. Returns
+    /// `None` if the member no longer has to serve requests, for example because it was removed from the cluster.
     ///
-    /// Two errors are not retried but returned as a completed call: "authentication is not enabled", and a rejected
-    /// token. After a rejected token, the caller logs in again.
+    /// Two errors also end the retries and are returned as a completed call. One is "authentication is not enabled".
+    /// The other is a rejected auth token, after which the caller of this function logs in again.
     async fn call_with_retries(
         &mut self,
         op: &Op,
@@ -302,12 +310,14 @@ impl LivenessClient {
     }
 }
 
-/// Records the hashes of every member's state at the same applied index, then waits for the learners to reach that
-/// index.
+/// Collects a hash of each voter's state, all taken at the same applied index, and records the hashes in the history.
+/// Then waits until the learners have applied that index too.
 ///
-/// The members need not be at that index at the same time. The cluster proposes entries of its own (token refreshes and
-/// expiries), so the index may advance before the last member is queried. All members are queried concurrently, because
-/// each query uses a token and so causes another refresh entry.
+/// The voters need not be at that index at the same moment. This matters because the cluster keeps proposing log
+/// entries of its own, to refresh and expire tokens. The applied index may therefore advance before the last voter is
+/// queried.
+///
+/// The voters are queried concurrently. Each query uses an auth token, and so causes another refresh entry.
 async fn record_hashes(
     context: &Arc<RunContext>,
     mut token: Option<ClientToken>,
@@ -376,8 +386,10 @@ async fn record_hashes(
     }
 }
 
-/// Waits until every learner has applied `index`. Nothing more is required of a learner. `docs/behaviours.md`: "Until
-/// then it answers only Status and serializable reads".
+/// Waits until every learner has applied the log entry at `index`.
+///
+/// The liveness check requires nothing else of a learner, because a learner does not serve writes before it is
+/// promoted. `docs/behaviours.md` says: "Until then it answers only Status and serializable reads".
 async fn await_learners(context: &RunContext, index: u64, limit: Duration) -> Result<(), String> {
     let start = Instant::now();
     let lags = |member: &u64| {

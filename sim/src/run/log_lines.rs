@@ -39,8 +39,9 @@ fn targets(directives: &str) -> Result<Targets, String> {
 
 /// Creates a log subscriber that writes to stderr.
 ///
-/// Call this outside the simulation thread. Creating the subscriber creates hash tables. On the simulation thread, that
-/// would change the random seeds of the hash tables created later, and so affect the run.
+/// Call this function outside the simulation thread. The subscriber contains hash tables, and each new hash table
+/// changes the random seeds of those that the same thread creates later. On the simulation thread, that would affect
+/// the run.
 pub fn to_stderr(directives: &str) -> Dispatch {
     to(directives, || ErrorIgnoringWriter(std::io::stderr()))
 }
@@ -80,15 +81,16 @@ pub(crate) const TIME_LIMIT_PANIC: &str = "time limit exceeded";
 /// Prefix of madsim's panic message on a deadlock, when all tasks are blocked and no timer is pending.
 pub(crate) const DEADLOCK_PANIC: &str = "no events";
 
-/// Whether `panic` is a message with which madsim aborts a run (time limit or deadlock).
+/// Whether `panic` is one of the two panic messages with which madsim aborts a run: one for an exceeded time limit, and
+/// one for a deadlock.
 fn is_runtime_abort(panic: &str) -> bool {
     panic.starts_with(TIME_LIMIT_PANIC) || panic.starts_with(DEADLOCK_PANIC)
 }
 
-/// Installs a panic hook that prints a panic inside a simulation as one line with the virtual time.
+/// Installs a panic hook for simulations. The hook prints a panic as a single line that includes the virtual time.
 ///
-/// In a run, the time of a panic is more useful than its source location, and the full report follows with the verdict.
-/// Panics outside a simulation go to the previous hook.
+/// One line is enough, because the full report follows with the verdict. The virtual time is included because it helps
+/// more than the source location does. A panic outside a simulation is passed to the previous hook.
 pub fn report_panics() {
     let previous_hook = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| match TimeHandle::try_current() {

@@ -51,27 +51,33 @@ const SIMULATION_STACK: usize = 8 << 20;
 /// Stack size of the checker thread. The checker's linearizability search recurses deeply.
 const CHECKER_STACK: usize = 64 << 20;
 
-/// Settings of a simulation run other than its plan and seed. Only `bug` may change what happens in the run, and thus
-/// its trace hash.
+/// Settings of a simulation run, apart from its plan and seed.
+///
+/// Only the field `bug` may change what happens in the run. The other fields must not affect the run's events or its
+/// trace hash (the hash of those events).
 #[derive(Clone, Default)]
 pub struct RunOptions {
     /// Planted bug to enable. With `None`, the plan's own bug is used, if it has one.
     pub bug: Option<Bug>,
-    /// Whether to ignore the expectations written in the scenario and check only the properties that apply to every
-    /// run.
+    /// Whether to ignore the expectations that are specific to the scenario. If this is true, only the general
+    /// properties are checked, which apply to every run.
     pub general: bool,
-    /// Whether to use the faster check, which relies on the events that members report and skips the linearizability
-    /// search. Raft messages are then not recorded either. Meant for callers that execute many runs and need no
-    /// explanation of a failure.
+    /// Whether to check the run's history in the checker's fast mode. That mode relies on the events that the members
+    /// report, and skips the linearizability search. The raft messages of the run are not recorded either.
+    ///
+    /// Use it when you execute many runs and need no explanation of a failure.
     pub brief: bool,
-    /// Whether to keep a text line for every input to the trace hash, to find where two runs diverge.
+    /// Whether to keep a readable trace of the run, with one line of text for every input to the trace hash (the hash
+    /// of the run's events). Comparing two such traces shows where two runs diverge.
     pub keep_trace: bool,
     /// Subscriber that receives the run's log, or `None` for no log.
     pub log: Option<Dispatch>,
 }
 
-/// Git commit that this program was built from, as recorded in [`Header::commit`]. A run is determined by the build,
-/// the plan and the seed, so reproducing it requires the same commit. The commit is not part of the trace hash.
+/// Git commit from which this program was built. It is recorded in each history as [`Header::commit`].
+///
+/// To reproduce a run, you need the same commit as well as the same plan and seed. The commit is not an input to the
+/// trace hash (the hash of a run's events).
 pub const COMMIT: Option<&str> = option_env!("GATEHOUSE_COMMIT");
 
 /// Result of a finished run, with its verdict and history.
@@ -83,7 +89,8 @@ pub struct FinishedRun {
     pub seed: u64,
     /// Slug of the planted bug, if one was enabled.
     pub bug: Option<&'static str>,
-    /// Verdict of the checker, or a failure that the simulator detected itself.
+    /// Verdict of the run. It comes from the history checker, or from the simulator if the simulator noticed a failure
+    /// itself.
     pub verdict: Verdict,
     /// Hash of all events of the run. Two runs with the same plan and seed must have the same hash.
     pub trace_hash: u64,
@@ -93,20 +100,23 @@ pub struct FinishedRun {
     pub virtual_time: Duration,
     /// Real duration of the run, including the checker.
     pub wall_time: Duration,
-    /// One text line per input to the trace hash. Empty unless `keep_trace` was set.
+    /// Readable trace of the run, with one line of text for each input to the trace hash (the hash of the run's
+    /// events). It is empty unless the option `keep_trace` was set.
     pub trace: Vec<String>,
-    /// Coverage counters of the run: how often the server reached each delay window, and how often each coverage point
-    /// (a rare situation listed in [`marks`]) occurred.
+    /// Counters that show what the run exercised. There is one for each delay window (a point in the server where a
+    /// delay can be added), and one for each coverage point (a rare situation listed in [`marks`]). Each counts how
+    /// often the run reached that point.
     pub marks: CoverageCounts,
-    /// Measurement of how long serializable reads were still allowed after the caller's access had been revoked.
+    /// Measures how long a caller could still make serializable reads on a lagging member after the caller's access had
+    /// been revoked.
     pub staleness: Staleness,
-    /// History of the run, as read by the checker.
+    /// Recorded history of the run, which is the checker's input.
     pub history: History,
 }
 
 impl FinishedRun {
-    /// Whether a planted bug was enabled and detected as a property violation. A panic or a lack of progress does not
-    /// count.
+    /// Whether this run detected its planted bug. This is true if a planted bug was enabled and the run violated a
+    /// property. A run that only panicked or stopped making progress does not count.
     pub fn found_bug(&self) -> bool {
         self.bug.is_some()
             && self.verdict.kind == VerdictKind::Violation
@@ -114,15 +124,16 @@ impl FinishedRun {
     }
 }
 
-/// Name that a verdict reports as its property when the run panicked. Failures that the simulator detects itself have
-/// such names in place of a checker property id.
+/// Value of a verdict's `property` field if the run panicked. That field usually holds the id of a checker property,
+/// such as `P6`. For some failures that the simulator detects itself, it holds a word like this one instead.
 const PANIC: &str = "panic";
 const PROGRESS: &str = "P17";
 const DURABILITY: &str = "P11";
 const SCENARIO: &str = "scenario";
 const COVERAGE: &str = "coverage";
 
-/// Results of the setup and the liveness check of a simulation that ran to completion.
+/// Results of two phases of a simulation that ran to its end: the initial setup of the cluster, and the final check
+/// that the cluster serves requests again (the liveness check).
 struct SetupAndLivenessResults {
     setup: Result<(), SetupFailure>,
     liveness: Result<(), liveness::LivenessFailure>,
@@ -302,8 +313,9 @@ async fn run_safety_phase(context: &Arc<RunContext>) {
     }
 }
 
-/// Returns a verdict for a failure that the simulator detected without the checker, such as a panic or a lack of
-/// progress. The scenario's own expectations are not considered.
+/// Returns a verdict if the simulator itself noticed a failure during the run, such as a panic or a cluster that made
+/// no progress. This function does not run the history checker, and it does not check the expectations in the scenario
+/// file.
 fn simulator_failure(
     plan: &Plan,
     phase_results: &thread::Result<SetupAndLivenessResults>,
@@ -391,7 +403,8 @@ fn no_progress_verdict(plan: &Plan, sentence: String) -> Verdict {
     }
 }
 
-/// Returns a violation for the first response that differs from the `expect` field of the plan step that made the call.
+/// Returns a violation if a call had a different outcome than its step in the plan expects (the step's `expect` field).
+/// Only the first such call is reported.
 fn unmet_step_expectation(options: &RunOptions, record: &RecordedRun) -> Option<Verdict> {
     match record.unmet_expectations.first() {
         Some((call, sentence)) if !options.general => Some(Verdict {
@@ -426,8 +439,8 @@ fn panic_verdict(plan: &Plan, payload: &(dyn Any + Send)) -> Verdict {
     }
 }
 
-/// Checks the scenario's `[expect]` section, for a run without other failures. Returns a verdict if an expectation is
-/// not met.
+/// Checks a run against the `[expect]` section of its scenario file. Returns a failing verdict if an expectation is not
+/// met, and `None` otherwise. This check is made only if the run has not failed for another reason.
 fn unmet_run_expectation(
     plan: &Plan,
     options: &RunOptions,

@@ -24,8 +24,8 @@ use std::time::{Duration, Instant};
 
 pub use crate::deprecated::shrink::*;
 
-/// Number of seeds tried per candidate plan in each of the two phases of minimisation. The second phase starts when the
-/// first cannot make the plan any smaller.
+/// Number of seeds with which the minimiser runs each candidate plan, for each of its two phases. The first phase tries
+/// one seed per candidate. When that cannot make the plan any smaller, the second phase tries five.
 const SEEDS_PER_PHASE: [u64; 2] = [1, 5];
 
 /// Default time limit for minimising a plan. Most plans need less.
@@ -33,16 +33,19 @@ pub const LONGEST: Duration = Duration::from_secs(60);
 
 /// Result of minimising a failing plan.
 pub struct MinimisedPlan {
-    /// Minimised plan, including the failing seed and the planted bug, if one was enabled.
+    /// The minimised plan. It also records the seed with which it fails, and the planted bug if one was enabled.
     pub plan: Plan,
     /// Failing run of the minimised plan.
     pub run: FinishedRun,
-    /// Number of candidate runs made during minimisation.
+    /// Number of simulation runs that the minimiser executed to test smaller plans.
     pub runs: u64,
 }
 
-/// Whether `run` has a failure that minimisation can preserve: a violation, a stuck cluster or a failure of the checker
-/// itself. Insufficient coverage does not qualify, since a smaller plan only covers less.
+/// Whether the plan of `run` can be minimised. This is true if the checker found a violation, if the cluster got stuck,
+/// or if the checker itself failed.
+///
+/// It is false for a run that failed only because it exercised too few situations (insufficient coverage). A smaller
+/// plan would exercise even fewer.
 pub fn can_shrink(run: &FinishedRun) -> bool {
     match run.verdict.kind {
         VerdictKind::Violation | VerdictKind::Stuck => true,
@@ -51,17 +54,20 @@ pub fn can_shrink(run: &FinishedRun) -> bool {
     }
 }
 
-/// Returns a closure that reports whether `limit` has elapsed since this call.
+/// Returns a closure that tests for a timeout. The closure returns `true` once `limit` has passed since `after` was
+/// called.
 pub fn after(limit: Duration) -> impl Fn() -> bool {
     let start = Instant::now();
     move || start.elapsed() >= limit
 }
 
-/// Minimises `plan`, given its failing `run`. Executes `jobs` runs in parallel and stops early once `is_out_of_time`
-/// returns `true`.
+/// Minimises the failing plan `plan`, that is, searches for a smaller plan that fails in the same way. `run` is the run
+/// in which `plan` failed. The search executes `jobs` runs in parallel, and stops early once `is_out_of_time` returns
+/// `true`.
 ///
-/// Returns `None` if the final plan does not fail again. Plan and seed determine a run, so this indicates
-/// nondeterminism, and no minimised plan could be trusted.
+/// At the end the resulting plan is run once more, and `None` is returned if it does not fail. The same plan and seed
+/// must always give the same run. `None` therefore means that the simulator is nondeterministic, so that no minimised
+/// plan can be trusted.
 pub fn shrink(
     plan: &Plan,
     run: FinishedRun,
@@ -104,9 +110,10 @@ pub fn shrink(
 struct PlanMinimiser<'s> {
     /// Smallest failing plan found so far.
     plan: Plan,
-    /// Failing run of `plan`.
+    /// A run of `plan` in which the failure occurred.
     run: FinishedRun,
-    /// Identifying features of the original failure. A smaller plan is accepted only if it fails with the same ones.
+    /// Signature of the original failure: its kind of verdict, its violated property, and the call or message that it
+    /// concerns. A smaller plan is accepted only if its failure has the same signature.
     signature: FailureSignature,
     options: RunOptions,
     jobs: usize,
@@ -116,7 +123,8 @@ struct PlanMinimiser<'s> {
 }
 
 impl PlanMinimiser<'_> {
-    /// Switches to the faster check that skips the linearizability search, if that check still detects the failure.
+    /// Speeds up minimisation by switching to the checker's fast mode, which skips the linearizability search. The
+    /// switch is made only if the fast mode still detects the failure.
     fn use_brief_check_if_sufficient(&mut self) {
         let brief = RunOptions {
             brief: true,
@@ -128,8 +136,11 @@ impl PlanMinimiser<'_> {
         }
     }
 
-    /// Tries every removal and simplification on the plan, running each candidate with `seeds` seeds. Returns `true` if
-    /// the plan got smaller and there is time left.
+    /// Makes one pass over all ways to make the current plan smaller or simpler. Each candidate plan is run with up to
+    /// `seeds` seeds.
+    ///
+    /// Returns whether another pass is worthwhile. That is the case if this pass reduced the plan and the time limit
+    /// has not been reached.
     fn try_all_reductions(&mut self, seeds: u64) -> bool {
         let mut progressed = false;
         for section in removal::SECTIONS {
@@ -146,8 +157,10 @@ impl PlanMinimiser<'_> {
         progressed && !(self.is_out_of_time)()
     }
 
-    /// Calls `candidates` to derive smaller plans from the current plan, and adopts the next one that still fails.
-    /// Repeats this until no candidate is left. Returns whether any candidate was adopted.
+    /// Makes the current plan smaller for as long as it still fails. `candidates` derives smaller variants from the
+    /// current plan. Each variant is run with up to `seeds` seeds, and a variant that reproduces the failure becomes
+    /// the current plan. The search continues from there until no variant is left. Returns whether the current plan was
+    /// replaced at least once.
     fn adopt_failing_candidates(
         &mut self,
         seeds: u64,
@@ -165,8 +178,8 @@ impl PlanMinimiser<'_> {
         progressed
     }
 
-    /// Finds the first plan in `plans[from..]` that reproduces the failure, makes it the current plan, and returns its
-    /// index.
+    /// Runs the candidate plans in `plans[from..]`, each with up to `seeds` seeds, until one reproduces the failure.
+    /// Makes that candidate the current plan and returns its index in `plans`.
     fn adopt_first_failing(&mut self, plans: &[Plan], from: usize, seeds: u64) -> Option<usize> {
         let valid = plans.iter().enumerate().skip(from);
         let valid = valid.filter(|(_, plan)| **plan != self.plan && plan.check().is_ok());
@@ -204,8 +217,9 @@ impl PlanMinimiser<'_> {
         Some(*number)
     }
 
-    /// Whether `run` fails in the same way as the original run: with the same verdict kind, property and kind of call
-    /// or message.
+    /// Whether `run` fails in the same way as the run that is being minimised. The two verdicts must be of the same
+    /// kind and name the same property. They must also concern the same kind of call or, if they name no call, have the
+    /// same kind of message.
     fn has_same_failure(&self, run: &FinishedRun) -> bool {
         FailureSignature::of(run) == self.signature
     }

@@ -5,7 +5,8 @@ use gatehouse_clients::plan::{Plan, PlanStep};
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-/// A list in a plan from which the minimiser can remove elements.
+/// One of the lists in a test plan, such as its faults or its clients. The minimiser makes a failing plan smaller by
+/// removing elements from these lists.
 #[derive(Clone, Copy)]
 pub(super) enum PlanSection {
     Faults,
@@ -15,8 +16,8 @@ pub(super) enum PlanSection {
     Setup,
 }
 
-/// All lists in a plan from which the minimiser removes elements, starting with those where a removal shortens a run
-/// most.
+/// The lists in a plan from which the minimiser removes elements, in the order in which it tries them. A list comes
+/// earlier if removing one of its elements shortens the run more.
 pub(super) const SECTIONS: [PlanSection; 5] = [
     PlanSection::Clients,
     PlanSection::Faults,
@@ -26,7 +27,8 @@ pub(super) const SECTIONS: [PlanSection; 5] = [
 ];
 
 impl PlanSection {
-    /// Returns the number of elements in this section of `plan`. Steps are counted across all clients.
+    /// Returns the length of the list in `plan` that `self` selects. For `Steps`, this is the total number of steps of
+    /// all clients.
     pub(super) fn len(self, plan: &Plan) -> usize {
         match self {
             PlanSection::Faults => plan.faults.len(),
@@ -37,8 +39,8 @@ impl PlanSection {
         }
     }
 
-    /// Splits this section into chunks of `size` elements, and returns one copy of `plan` per chunk with that chunk
-    /// removed.
+    /// Returns smaller variants of `plan` for the minimiser to try. The list that `self` selects is split into chunks
+    /// of `size` elements. Each variant lacks one of these chunks.
     pub(super) fn without_each_chunk(self, plan: &Plan, size: usize) -> Vec<Plan> {
         let starts = (0..self.len(plan)).step_by(size.max(1));
         starts
@@ -77,8 +79,11 @@ fn remove_range<T>(list: &mut Vec<T>, removed: &Range<usize>) {
     });
 }
 
-/// Removes references to labelled steps that no longer exist. Waits for such a step are cleared, and steps that use the
-/// auth token from such a step are removed.
+/// Repairs `plan` after steps were removed from it. Steps and faults can refer to a step by its label, and that step
+/// may be gone.
+///
+/// A step or fault that waits for a removed step stops waiting for it. A step that uses the auth token of a removed
+/// step is removed too.
 fn remove_dangling_references(plan: &mut Plan) {
     loop {
         let steps = plan.clients.iter().flat_map(|client| &client.steps);

@@ -6,7 +6,8 @@ use gatehouse_judge::record::{Outcome, What};
 use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_judge::words;
 
-/// Identifies a failure by its verdict kind, its property and the call or message that the verdict is about.
+/// The features by which the minimiser recognises a failure: the kind of verdict, the violated property, and the call
+/// or message that the verdict concerns.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct FailureSignature {
     kind: VerdictKind,
@@ -16,9 +17,11 @@ pub(super) struct FailureSignature {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum FailureSubject {
-    /// Operation name of the first call that the verdict refers to, and that call's error message if it was rejected.
+    /// The failure concerns a call, namely the first call that the verdict names. The fields are the name of the call's
+    /// operation and, if the call was rejected, its error message.
     Call(&'static str, Option<String>),
-    /// The start of the verdict's message, without digits. Used when the verdict names no call.
+    /// The failure concerns no particular call. It is identified by the start of the verdict's message, with all digits
+    /// removed.
     Message(String),
 }
 

@@ -65,7 +65,8 @@ fn simplify_settings(plan: &Plan) -> Vec<Plan> {
     )
 }
 
-/// Returns a copy of `plan` with all step delays and fault start times halved.
+/// Returns one candidate plan for the minimiser: a copy of `plan` in which the delay of every step and the start time
+/// of every fault are halved.
 fn halve_all_times(plan: &Plan) -> Vec<Plan> {
     let halve_all = |plan: &mut Plan| {
         for client in &mut plan.clients {
@@ -129,7 +130,8 @@ fn simplify_steps(plan: &Plan) -> Vec<Plan> {
     plans
 }
 
-/// Returns simpler variants of `op`: a put or get without its options, or parts of a transaction.
+/// Returns simpler operations that the minimiser can try in place of `op`. For a put or a get, this is the same
+/// operation without its options. For a transaction, these are parts of the transaction.
 fn simpler_ops(op: &Op) -> Vec<Op> {
     match op {
         Op::Put { key, value, .. } => vec![Op::Put {

@@ -4,7 +4,8 @@ use super::*;
 use gatehouse::planted::Bug;
 use std::cell::Cell;
 
-/// Plan in which one nested transaction must be denied for lack of permission, among many unrelated steps.
+/// A plan for the minimiser to work on. Only one of its steps matters: a nested transaction that the server must deny
+/// for lack of permission. The many other steps are unrelated.
 const PLAN: &str = r#"
 version = 1
 name = "small"
@@ -110,8 +111,9 @@ fn minimisation_returns_none_if_the_failure_is_not_reproducible() {
     assert!(shrink(&plan, run, &options, 1, &|| true).is_none());
 }
 
-/// With the planted bug, a user can still write and delete after the user's role is deleted. These are two different
-/// failures of the same property.
+/// With the planted bug, a user keeps a permission after the role that granted it is deleted. The plan shows this
+/// twice, once with a put and once with a delete. Both violate the same property, and the minimiser must not switch
+/// from one to the other.
 #[test]
 fn minimisation_does_not_switch_to_a_different_violation_of_same_property() {
     let text = r#"

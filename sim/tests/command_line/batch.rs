@@ -11,8 +11,9 @@ const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/batch");
 /// Number of shards into which these tests split the seeds.
 const SHARDS: usize = 2;
 
-/// Runs `script` with `shell` once per shard, with the environment variables that `shard_env` returns for that shard.
-/// Then asserts that the combined report covers all seeds.
+/// Tests a batch script that splits the fuzz seeds into shards. Runs `script` in `shell` once per shard, with the
+/// environment variables that `shard_env` returns for that shard. Then asserts that the shards together have run all
+/// seeds.
 fn assert_shards_cover_all_seeds(
     shell: &str,
     script: &str,

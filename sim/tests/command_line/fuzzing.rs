@@ -45,7 +45,8 @@ fn failing_generated_plan_is_saved_and_replays_without_a_seed_argument() {
     assert_eq!(json_lines(&again)[0]["trace_hash"], found["trace_hash"]);
 }
 
-/// Phrases with which the checker describes each v2 API anomaly that `docs/v2.md` lists as possible in etcd.
+/// `docs/v2.md` lists the auth anomalies that etcd's v2 API can show. This array holds, for each anomaly, the phrase
+/// that appears in the checker's verdict when it finds that anomaly.
 const V2_ANOMALIES: [&str; 7] = [
     "a read was decided by outdated permissions",
     "a write was decided by outdated permissions",
@@ -107,7 +108,8 @@ fn invalid_arguments_for_generated_plans_exit_2() {
     }
 }
 
-/// Command-line arguments that select JSON output and enable a planted bug that many generated plans detect.
+/// Command-line arguments that enable a planted bug and select JSON output. The bug is one that many generated plans
+/// detect.
 const BUG_ARGS: [&str; 4] = ["--bug", "range-merge-edges/b", "--format", "json"];
 
 #[test]

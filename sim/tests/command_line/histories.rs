@@ -5,7 +5,7 @@ use super::{SINGLE, assert_rejected, command, json_lines, simulate, stderr, stdo
 use std::io::Write as _;
 use std::process::Stdio;
 
-/// Directory of the checker's example histories, half of which are correct.
+/// Directory of the checker's example histories. Half of them are correct, and the other half contain a violation.
 const EXAMPLES: &str = "sim/judge/tests/histories/examples";
 
 #[test]

@@ -10,8 +10,8 @@ mod histories;
 use std::path::Path;
 use std::process::{Command, Output};
 
-/// Builds a `gatehouse-sim` command that runs in the repository root. Subcommands that save histories write them to the
-/// directory `report`.
+/// Builds a `gatehouse-sim` command that runs in the repository root. If the subcommand saves histories, it is told to
+/// save them in the directory `report`.
 fn command(report: &Path, arguments: &[&str]) -> Command {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
     let mut command = Command::new(env!("CARGO_BIN_EXE_gatehouse-sim"));

@@ -26,12 +26,13 @@ use std::sync::Arc;
 use tonic::{Request, Response, Status, Streaming};
 use tonic_health::pb::health_server::HealthServer;
 
-/// Number of bytes by which a gRPC message may be larger than `max_request_bytes`. That limit applies to the resulting
-/// log entry, not to the gRPC message. etcd allows the same overhead.
+/// Number of bytes by which an incoming gRPC message may exceed `max_request_bytes`. The margin exists because
+/// `max_request_bytes` limits the size of the raft log entry that a request produces, not the size of the gRPC message.
+/// etcd allows the same margin.
 const WIRE_OVERHEAD_BYTES: usize = 512 * 1024;
 
-/// Metadata keys that may hold the auth token, in order of precedence. etcd's clients use the first, HTTP clients the
-/// second.
+/// gRPC metadata keys that may hold the auth token, in order of precedence. etcd's own clients use `token`, and HTTP
+/// clients use `authorization`.
 const TOKEN_KEYS: [&str; 2] = ["token", "authorization"];
 
 /// Metadata key that a client sets to `true` to have its calls rejected by a member that has no leader.
@@ -105,16 +106,16 @@ async fn open_stream(
     }
 }
 
-/// Looks up the `RpcMethod` under which the metrics count calls of an RPC, given the service and RPC names. The lookup
-/// happens at compile time.
+/// Returns the `RpcMethod` for an RPC, given the names of the service and the RPC. The metrics use this value to count
+/// the RPC's calls. The lookup happens at compile time.
 macro_rules! method {
     ($pb:ident::$server:ident, $rpc:literal) => {
         const { RpcMethod::of($pb::$server::SERVICE_NAME, $rpc) }
     };
 }
 
-/// Implements a gRPC service whose unary RPCs each delegate to the `Api` method of the same name. Streaming RPCs are
-/// written out in the optional second block.
+/// Implements a gRPC service. For each unary RPC, the macro generates a handler that calls the `Api` method of the same
+/// name. Handlers for streaming RPCs must be written by hand, in the macro's optional second block.
 macro_rules! unary_service {
     ($service:ident, $pb:ident::$server:ident::$protocol:ident { $($call:ident $rpc:literal ($request:ident) $response:ident;)* } $({ $($other:item)* })?) => {
         #[doc = concat!("gRPC implementation of etcd's service `", stringify!($protocol), "`.")]

@@ -82,9 +82,11 @@ fn code_and_text(error: &ApiError) -> Option<GrpcCodeAndText> {
     }
 }
 
-/// gRPC code and text for an overloaded member. The code is `Unknown` because that is what etcd sends. etcd defines a
-/// more specific code but does not use it, because its error table lists the client-side form of this error instead of
-/// the server's.
+/// gRPC code and text with which an overloaded member rejects a call.
+///
+/// The code is `Unknown`, because etcd sends that code. etcd's source defines a more specific code for this error, but
+/// never sends it. The cause is etcd's table that maps errors to codes: it lists the error value of the client library
+/// instead of the server's.
 const TOO_MANY_REQUESTS: GrpcCodeAndText = (Code::Unknown, "etcdserver: too many requests");
 
 fn map_request_error(error: RequestError) -> GrpcCodeAndText {
@@ -271,8 +273,8 @@ mod tests {
     use super::*;
     use crate::state::{KvRevision, ValueError};
 
-    /// Expected code and text of each client-visible error. Add a new error variant both to the mapping functions and
-    /// here.
+    /// Table of the expected gRPC code and text for each error that a client can see. When you add an error variant,
+    /// add it to this table as well as to the functions that map errors to gRPC statuses.
     const GOLDEN: &str = "
 Request(EmptyKey) → 3 etcdserver: key is not provided
 Request(ValueProvided) → 3 etcdserver: value is provided

@@ -29,8 +29,11 @@ pub(crate) struct BrowserAccessRules {
     pub(crate) hosts: Vec<String>,
 }
 
-/// State of the middleware that checks origins and host names: the allow lists, and whether the listener uses TLS. With
-/// TLS, the host name check is skipped, because the client itself detects a name that does not match the certificate.
+/// State of the middleware that checks the origin and host name of a request. It holds the allow lists, and a flag that
+/// says whether the listener uses TLS.
+///
+/// With TLS, the host name is not checked, because the client itself notices a name that does not match the server's
+/// certificate.
 pub(super) type BrowserAccessState = (Arc<BrowserAccessRules>, bool);
 
 /// Middleware that rejects requests which violate the host or origin rules, and adds CORS headers to responses for

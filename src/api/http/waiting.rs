@@ -12,8 +12,8 @@ use axum::routing::any;
 use http::{StatusCode, header};
 use tonic::Status;
 
-/// Builds the HTTP router that a new member uses while it waits for its peers, before it starts for the first time.
-/// `reason` describes which peers it is waiting for.
+/// Builds the HTTP router for a new member that cannot start yet, because it is waiting for its peers. `reason` is a
+/// text that says which peers the member is waiting for.
 pub(crate) fn waiting_router(reason: WatchedValue<String>, own_version: Version) -> Router {
     Router::new()
         .route("/version", any(async move || version(own_version)))
@@ -38,8 +38,8 @@ fn version(own: Version) -> Response {
     json(StatusCode::OK, &versions)
 }
 
-/// Handles `/metrics` for a member that has no store yet. It reports only `etcd_server_has_leader`, because alerting
-/// rules depend on that metric.
+/// Handles `/metrics` while a new member waits for its peers and has no database yet. The response contains only the
+/// metric `etcd_server_has_leader`, which alerting rules depend on.
 async fn metrics() -> Response {
     response::metrics("# TYPE etcd_server_has_leader gauge\netcd_server_has_leader 0\n".to_owned())
 }

@@ -12,9 +12,11 @@ use crate::state::MemberRole;
 use std::future::pending;
 use tokio::time::sleep;
 
-/// Number of consecutive checks that must find no leader before the member closes the streams of clients that require a
-/// leader. The checks are one election timeout apart. The member waits because reopening a stream costs a client more
-/// than retrying a call, and most elections finish within that time.
+/// Number of consecutive checks that must find no raft leader before the member closes streams. Only streams whose
+/// clients set the require-leader flag are closed. The checks are one election timeout apart.
+///
+/// The member does not close the streams at once, for two reasons. Reopening a stream costs a client more than retrying
+/// a call, and most elections finish before the last check.
 const LEADERLESS_CHECKS_MAX: u32 = 3;
 
 impl Api {

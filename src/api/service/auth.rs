@@ -290,8 +290,8 @@ impl Api {
         }
     }
 
-    /// Waits for a ReadIndex and identifies the caller. Returns the caller and the read view (the state at one applied
-    /// index) from which to answer a linearizable read.
+    /// Prepares a linearizable read. Waits until this member is up to date (using raft's ReadIndex), then identifies
+    /// the caller. Returns the caller together with the state from which the read must be answered.
     pub(super) async fn resolve_linearizable(
         &self,
         call: &CallContext,
@@ -312,8 +312,9 @@ impl Api {
 
     /// Decodes the base64 password hash that a client sent instead of a password.
     ///
-    /// If the encoding is invalid, errors are returned in etcd's order: the caller must be an admin, the user must
-    /// exist, and only then is the hash rejected. For a user without a password, the invalid hash is ignored.
+    /// If the text is not valid base64, the function returns the same error as etcd. It first rejects a caller who is
+    /// not an admin. It next rejects a user `name` that does not exist. Only then does it reject the hash. If the user
+    /// was created without a password, the invalid hash is ignored.
     async fn decode_client_hash(
         &self,
         call: &CallContext,

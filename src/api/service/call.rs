@@ -13,7 +13,8 @@ use tracing::{debug, error};
 /// simulator's histories.
 const REQUEST_ID_BYTES_MAX: usize = 64;
 
-/// Credentials and options that a client sends with a call. It has no `Debug` because it holds a token.
+/// Credentials and options that a client sends with a call. The type does not implement `Debug`, so that the auth token
+/// cannot be logged by accident.
 #[derive(Clone)]
 pub(in crate::api) struct CallMetadata {
     /// The client's `x-request-id`.
@@ -26,7 +27,8 @@ pub(in crate::api) struct CallMetadata {
     pub(in crate::api) needs_leader: bool,
 }
 
-/// Context of one client call: RPC name, credentials and deadline. It has no `Debug` because it holds a token.
+/// Context of one client call, including its RPC name, credentials and deadline. The type does not implement `Debug`,
+/// so that the auth token cannot be logged by accident.
 #[derive(Clone)]
 pub(in crate::api) struct CallContext {
     /// Name of the RPC, such as `Range`.
@@ -71,7 +73,8 @@ impl CallContext {
         self.needs_leader
     }
 
-    /// Whether this is a lock or election RPC, which the member implements by making KV and lease requests of its own.
+    /// Whether this call is one of the RPCs Lock, Unlock, Campaign, Proclaim and Resign. The member composes each of
+    /// these from KV and lease requests that it makes itself.
     pub(super) fn is_composite(&self) -> bool {
         matches!(
             self.rpc,
@@ -84,7 +87,7 @@ impl CallContext {
         self.deadline
     }
 
-    /// Records the caller's user name for the log line.
+    /// Remembers the caller's user name, so that it appears in the line that is logged when the call ends.
     pub(in crate::api) fn set_user(&self, user: &UserName) {
         // A call is normally resolved once. If it is resolved again, the first name is good enough for the log.
         let _ = self.user.set(user.clone());
@@ -120,8 +123,8 @@ impl CallContext {
         }
     }
 
-    /// Logs the outcome of the call. If it failed with an internal error and the client sent no request id, `generate_id`
-    /// generates one.
+    /// Logs the outcome of the call. An internal error must be logged with a request id. If the client sent none, this
+    /// function calls `generate_id` to create one.
     pub(super) fn finish<R>(
         &self,
         result: Result<R, ApiError>,

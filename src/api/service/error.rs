@@ -7,7 +7,8 @@ use crate::node::NodeError;
 use crate::state::{ApplyError, ReadError, ValueError};
 use crate::wire::request::MalformedRequest;
 
-/// Reason why a request is invalid in itself. Every member rejects such a request, regardless of the caller.
+/// Reason why a request is malformed. These errors depend only on the request's contents, so every member rejects such
+/// a request from any caller.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum RequestError {
     /// The key is empty.
@@ -44,7 +45,7 @@ pub(crate) enum RequestError {
     /// The target of a downgrade is not a valid version string.
     #[error("wrong downgrade target version format")]
     NotAVersion,
-    /// The target of a downgrade is well-formed, but downgrades are not supported.
+    /// The request asks for a downgrade to a well-formed version, but Gatehouse does not support downgrades.
     #[error("invalid downgrade target version")]
     NoLowerVersion,
     /// The request cancels a downgrade, but none is in progress.
@@ -64,17 +65,18 @@ pub(crate) enum RequestError {
     NoLeaderKey,
 }
 
-/// Error of a lock or election call.
+/// Error of a call to etcd's Lock service or Election service.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum LockOrElectionError {
-    /// The key that holds the client's place in the lock or election queue was deleted, either directly or because its
-    /// lease ended.
+    /// The client has lost its position in the queue for a lock or an election, because its key in that queue was
+    /// deleted. Either the key was deleted directly, or its lease ended.
     #[error("session is expired")]
     SessionExpired,
-    /// The caller does not currently hold the leadership of the election (in the Election service, not raft).
+    /// The caller is not the current leader of an election of etcd's Election service. This has nothing to do with raft
+    /// leadership.
     #[error("not leader")]
     NotLeader,
-    /// No candidate currently leads the election (in the Election service, not raft).
+    /// An election of etcd's Election service currently has no leader. This has nothing to do with raft leadership.
     #[error("no leader")]
     NoLeader,
 }
@@ -88,7 +90,7 @@ pub(crate) enum ApiError {
     /// The state machine rejected the request.
     #[error(transparent)]
     Refused(#[from] ApplyError),
-    /// A lock or election call failed.
+    /// A call to etcd's Lock service or Election service failed.
     #[error(transparent)]
     Queue(#[from] LockOrElectionError),
     /// The raft node could not complete the request, for example because of a timeout or a missing leader.
@@ -100,14 +102,15 @@ pub(crate) enum ApiError {
     /// This member is a learner, and learners do not serve this RPC.
     #[error("rpc not supported for learner")]
     Learner,
-    /// The watch was interrupted because the member installed a snapshot that contains auth changes. Clients then
-    /// reopen the watch, which checks their permission again.
+    /// The watch was interrupted because the member installed a raft snapshot that contains auth changes. The client is
+    /// expected to open the watch again, and its permission is checked at that point.
     #[error("watch interrupted by a snapshot with auth changes; open it again")]
     WatchInterrupted,
     /// A login reached a member that can verify JWTs but has no key to sign them.
     #[error("token signing attempted with verify-only key")]
     VerifyOnly,
-    /// A login gave up, because the user's password changed during every attempt to verify it.
+    /// A login failed because the user's password kept changing. The member verified the password several times, and
+    /// each time the password was changed concurrently.
     #[error("login gave up because the user's password changed during every attempt to verify it")]
     LoginContended,
     /// Reading a value from the store failed.

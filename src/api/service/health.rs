@@ -75,8 +75,8 @@ impl Api {
         self.health_checks.all.add(is_healthy);
     }
 
-    /// Whether the gRPC health service reports the member as serving. This is false until the member has caught up
-    /// after its start. If so configured, it is also false during defragmentation.
+    /// Whether the gRPC health service reports the member as serving. After a start, this is false until the member has
+    /// caught up with the cluster. If `not_serving_during_defrag` is set, it is also false during a defragmentation.
     pub(in crate::api) fn is_serving(&self) -> bool {
         self.has_caught_up() && !(self.not_serving_during_defrag && self.node.defragments().get())
     }
@@ -121,8 +121,8 @@ impl Api {
         result
     }
 
-    /// Returns the metrics that count the results of `check` when it runs for the endpoint `probe` (`/livez` or
-    /// `/readyz`).
+    /// Returns the metrics that count how often the health check `check` has passed and failed. Each endpoint (`/livez`
+    /// or `/readyz`) has its own counts, and `probe` selects the endpoint.
     pub(super) fn check_results(
         &self,
         probe: HealthProbe,

@@ -16,19 +16,19 @@ use crate::state::{ApplyError, Caller, CallerIdentity, Credential, UserName};
 use std::sync::Arc;
 use tokio::time::Instant;
 
-/// The identity behind a call, with the read view (the state at one applied index) in which its credential was
-/// verified.
+/// A caller whose credential has been verified, together with the state against which it was verified. That state is an
+/// immutable view of the member at one applied index.
 pub(in crate::api) struct ResolvedCaller {
-    /// The identity that makes the call.
+    /// The identity of the caller.
     pub(in crate::api) caller: Caller,
-    /// Read view (the state at one applied index) in which the credential was verified. It is at least as recent as the
-    /// one passed to `resolve`.
+    /// The member's state, as of one applied index, against which the caller's credential was verified. It is the state
+    /// that was passed to `resolve`, or a newer one if the member had to catch up.
     pub(in crate::api) view: Arc<ReadView>,
 }
 
 impl Api {
-    /// Identifies the caller from the call's credentials. They are looked up in the state `view`, or in a more recent
-    /// state if the member must catch up first.
+    /// Identifies the caller from the credentials of `call`. The credentials are verified against the state `view`. If
+    /// the member has to catch up first, they are verified against the newer state instead.
     ///
     /// # Errors
     /// Returns [`ApplyError::InvalidAuthToken`] for an invalid token while auth is enabled. Returns a [`NodeError`] if
@@ -100,8 +100,10 @@ impl Api {
         ResolvedCaller { caller, view }
     }
 
-    /// Resolves the claims of a verified JWT to a caller. If the claimed auth revision is newer than this member's, the
-    /// member catches up first. If the revision is still too new, the token is invalid.
+    /// Identifies the caller from the claims of a JWT whose signature has been verified.
+    ///
+    /// One claim is an auth revision. If that revision is newer than this member's, the member first catches up with
+    /// the cluster. If the claimed revision is still newer afterwards, the token is treated as invalid.
     async fn resolve_claims(
         &self,
         call: &CallContext,
@@ -129,7 +131,8 @@ impl Api {
         Ok(ResolvedCaller { caller, view })
     }
 
-    /// Handles an invalid token. The call is rejected if auth is enabled, and is anonymous otherwise.
+    /// Decides how a call with an invalid auth token proceeds. If auth is enabled, the call is rejected. If auth is
+    /// disabled, the call proceeds with an anonymous caller.
     fn resolve_invalid_token(
         &self,
         call: &CallContext,
@@ -145,9 +148,11 @@ impl Api {
         })
     }
 
-    /// Waits until this member has applied log index `index`, and returns a read view of the resulting state. Returns
-    /// `None` if the cluster has not committed that index, in which case no login can have issued a token at that
-    /// index.
+    /// Waits until this member has applied the log entry at `index`, then returns the member's current state. `index`
+    /// comes from an auth token, and is the log index of the login that issued the token.
+    ///
+    /// Returns `None` if the cluster has not committed an entry at `index`. In that case no login can have issued the
+    /// token.
     async fn catch_up(
         &self,
         index: u64,
@@ -167,13 +172,14 @@ impl Api {
         self.node.wait_applied(index, deadline).await.map(Some)
     }
 
-    /// Notifies the observer (the simulator's event hook) that `call` is authorised and answered from the state `view`.
+    /// Reports to the observer (the simulator's event hook) that the state `view` is used to authorise and answer
+    /// `call`.
     pub(in crate::api) fn report_served(&self, call: &CallContext, view: &ReadView) {
         self.report_served_at(call, view.applied_index());
     }
 
-    /// Notifies the observer (the simulator's event hook) that `call` is authorised and answered from the state at
-    /// applied index `index`.
+    /// Reports to the observer (the simulator's event hook) which state is used to authorise and answer `call`. `index`
+    /// is the applied index of that state.
     pub(super) fn report_served_at(&self, call: &CallContext, index: u64) {
         self.node.observer().observe(ObservedEvent::Served {
             call: call.id(),

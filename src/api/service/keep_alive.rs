@@ -10,11 +10,14 @@ use crate::planted::{Bug, planted};
 use futures_util::stream::{Stream, StreamExt as _};
 use std::sync::Arc;
 
-/// Maximum number of unanswered renewals on one stream. At the limit, the server stops reading the stream.
+/// Maximum number of unanswered lease renewals on one keep-alive stream. At this limit, the server pauses reading
+/// requests from the stream.
 const RENEWALS_PER_STREAM_MAX: usize = 1024;
 
-/// Returns the responses to the `requests` of one keep-alive stream. Each renewal is a separate call with the
-/// credential that opened the stream. A transport error is delivered after the responses to earlier requests.
+/// Renews a lease for each of the `requests` on a keep-alive stream, and returns the stream of responses.
+///
+/// Each renewal is handled as a separate call, with the credential that the client sent when it opened the stream. If
+/// reading a request fails, the error is sent after the responses to all earlier requests.
 pub(in crate::api) fn keep_alive_responses<E: Send + 'static>(
     api: Arc<Api>,
     metadata: CallMetadata,

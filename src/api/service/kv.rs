@@ -91,9 +91,11 @@ impl Api {
         Ok(response::txn_response(header, done))
     }
 
-    /// Compacts the key history up to a revision. With `physical`, the response is delayed until this member has
-    /// removed the old versions from its store. It is delayed in the same way if the store has reached its quota,
-    /// because the caller will next disarm the NOSPACE alarm and write, which needs the freed space.
+    /// Compacts the key history up to a revision.
+    ///
+    /// If the request sets `physical`, the response is delayed until this member has removed the old versions from its
+    /// store. The response is also delayed if the store has reached its quota. In that case the caller will next disarm
+    /// the NOSPACE alarm and write, and the write needs the freed space.
     pub(in crate::api) async fn compact(
         &self,
         call: &CallContext,
@@ -109,8 +111,8 @@ impl Api {
         Ok(pb::CompactionResponse { header })
     }
 
-    /// Identifies the caller of a read, and returns it with the read view (the state at one applied index) to read
-    /// from. A linearizable read first waits for the member to be up to date.
+    /// Prepares a read by identifying its caller. Returns the caller together with the state to read from. For a
+    /// linearizable read, first waits until this member is up to date.
     pub(super) async fn resolve_read(
         &self,
         call: &CallContext,

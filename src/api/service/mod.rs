@@ -38,27 +38,31 @@ use planted_identity_slot::PlantedSharedCaller;
 use std::sync::Arc;
 use tokio::sync::Semaphore;
 
-/// Maximum number of calls that may wait at once for this member to catch up with the login that issued their token. A
-/// token contains the log index of its login, and a client can forge that index, so the number of waiting calls must be
-/// bounded. The limit is far above what a lagging member of a healthy cluster needs.
+/// Maximum number of calls that may wait at the same time for this member to catch up.
+///
+/// A simple token contains the log index of the login that issued it. A call waits if this member has not applied that
+/// index yet. A client can forge the index, so the number of waiting calls must be bounded. The limit is far above what
+/// a lagging member of a healthy cluster needs.
 pub(super) const TOKEN_WAITERS_MAX: usize = 1024;
 
-/// Maximum number of concurrent backups. Each one prevents the store from reusing the space of data that changed after
-/// the backup began.
+/// Maximum number of backups (Snapshot RPCs) that a member sends at the same time. The limit exists because a backup
+/// keeps old data alive: while it runs, the store cannot reuse the space of data that has changed since the backup
+/// began.
 const BACKUPS_MAX: usize = 3;
 
 /// Maximum number of lease renewals in flight across all keep-alive streams. Further renewals wait, which leaves
 /// capacity for the member's other proposals.
 const RENEWALS_PER_MEMBER_MAX: usize = 4096;
 
-/// The components that a member uses to verify credentials: password hashing, JWT keys and a clock.
+/// The components that a member needs to verify credentials: a password hasher, the JWT keys and a clock.
 pub(crate) struct CredentialVerifiers {
     pub(crate) passwords: PasswordHasher,
     pub(crate) jwt: Option<Jwt>,
     pub(crate) clock: Clock,
 }
 
-/// Settings and shared handles for metrics, health reporting and shutdown.
+/// Settings and shared handles that the API needs for three purposes: to export metrics, to report its health, and to
+/// notice a shutdown.
 pub(super) struct MonitoringOptions {
     /// Whether the metrics include histograms of call durations.
     pub(super) record_call_durations: bool,
@@ -77,14 +81,14 @@ pub(super) struct Api {
     /// JWT signer and verifier, if the member uses JWTs instead of simple tokens.
     jwt: Option<Jwt>,
     clock: Clock,
-    /// Limits the number of calls that wait for this member to catch up with the login that issued their token. Each
-    /// waiting call holds one permit.
+    /// Limits how many calls may wait for this member to catch up. A call has to wait if this member has not yet
+    /// applied the login that issued the call's auth token. Each waiting call holds one permit.
     token_waiters: Semaphore,
-    /// Limits the lease renewals that keep-alive streams have in flight. Each holds one permit.
+    /// Limits how many lease renewals are in flight across all keep-alive streams. Each renewal holds one permit.
     renewals: Semaphore,
-    /// Limits the backups that are being sent. Each holds one permit.
+    /// Limits how many backups (Snapshot RPCs) this member sends at the same time. Each backup holds one permit.
     backups: Arc<Semaphore>,
-    /// Background worker that reads backups from the store.
+    /// Thread pool that reads the data for backups from the store in the background.
     background: Arc<BackgroundPool>,
     /// Start time of the member, in nanoseconds since the Unix epoch.
     started: i64,
@@ -97,7 +101,8 @@ pub(super) struct Api {
     not_serving_during_defrag: bool,
     /// Becomes true when the member begins to shut down. Long-lived calls, such as watches, then end.
     closing: WatchedValue<bool>,
-    /// Caller identity that is shared between calls. Used only by planted bugs.
+    /// One caller identity that all calls share. Only the planted bugs `shared-identity-slot` use it, to make a call
+    /// run as the wrong user.
     planted_identity_slot: PlantedSharedCaller,
 }
 
@@ -151,7 +156,7 @@ impl Api {
         CallContext::begin(rpc, metadata, self.node.config().request_timeout())
     }
 
-    /// Logs the outcome of a call and attaches the request id to an error.
+    /// Logs the outcome of a call. If the call failed, returns the error together with the call's request id.
     pub(super) fn finish<R>(
         &self,
         call: &CallContext,

@@ -17,15 +17,17 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::sleep;
 
-/// Delay per iteration of the endless retry loop in the planted bug `old-revision-retry-spin`. Without it, the loop
-/// would take no simulated time in a single-member cluster.
+/// Delay in each iteration of the endless retry loop that the planted bug `old-revision-retry-spin` causes. Without
+/// this delay, the loop would never let simulated time advance in a single-member cluster.
 const PLANTED_RETRY_DELAY: Duration = Duration::from_millis(1);
 
-/// Internal caller identity that bypasses permission checks. Planted bugs that check permissions too early substitute
-/// it for the real caller, so that the regular check is skipped.
+/// The cluster's internal identity, which passes every permission check. Some planted bugs check the permission of a
+/// call too early. They then replace the real caller with this identity, so that the regular, later check has no
+/// effect.
 const PLANTED_PRECHECKED_CALLER: Caller = Caller::INTERNAL;
 
-/// A read request, passed to the hooks for planted bugs so that they can check its permission early.
+/// A read-only request: a range request or a read-only transaction. It is passed to the hooks for planted bugs, some of
+/// which check the request's permission too early.
 #[derive(Clone, Copy)]
 pub(in crate::api) enum ReadRequest<'m> {
     /// A range request.
@@ -42,8 +44,9 @@ impl ReadRequest<'_> {
         }
     }
 
-    /// Returns the planted bug that authorises this kind of serializable read against one version of the state and then
-    /// reads from a later version.
+    /// Returns the variant of the planted bug `serializable-no-recheck` that affects this kind of request (range or
+    /// transaction). With that bug, a serializable read is authorised against one version of the state, but reads from
+    /// a later version.
     fn planted_no_recheck_bug(self) -> Bug {
         match self {
             ReadRequest::Range(_) => Bug::SerializableNoRecheckA,
@@ -53,8 +56,9 @@ impl ReadRequest<'_> {
 }
 
 impl Api {
-    /// Returns the read view in which the caller of a write is looked up. Normally this is the member's current state.
-    /// With one of the planted bugs `check-at-api-layer`, it first waits for a ReadIndex.
+    /// Returns the state against which the caller of a write is identified. Normally this is the member's current
+    /// state, and the function returns it at once. If a variant of the planted bug `check-at-api-layer` applies to
+    /// `op`, the function first waits for a ReadIndex.
     pub(in crate::api) async fn planted_read_index_before_write(
         &self,
         call: &CallContext,
@@ -66,8 +70,11 @@ impl Api {
         Ok(self.node.view())
     }
 
-    /// Hook for planted bugs that check a write's permission on the receiving member or replace the write's caller.
-    /// With no bug enabled, it returns the resolved caller unchanged.
+    /// Hook for planted bugs in writes. Returns the caller as which the write is proposed. With no bug enabled, that is
+    /// the caller in `resolved`.
+    ///
+    /// Some bugs check the permission here, on the member that receives the write, instead of when the log entry is
+    /// applied. Other bugs return the wrong caller.
     pub(in crate::api) fn planted_check_write_early(
         &self,
         resolved: ResolvedCaller,
@@ -94,8 +101,11 @@ impl Api {
         Ok(caller)
     }
 
-    /// Hook for planted bugs that check a linearizable read's permission on local state before the ReadIndex wait, or
-    /// skip the check. With no bug enabled, it returns `None`.
+    /// Hook for planted bugs in linearizable reads. With no bug enabled, it returns `None`, and the read proceeds
+    /// normally.
+    ///
+    /// One bug checks the permission too early, before the member has waited for a ReadIndex. Another bug skips the
+    /// check. In both cases the hook returns the state to read from, with a caller that passes every later check.
     pub(in crate::api) async fn planted_check_read_before_read_index(
         &self,
         call: &CallContext,
@@ -123,9 +133,13 @@ impl Api {
         }))
     }
 
-    /// Hook for planted bugs that execute a serializable read on a later state than the one used for its permission
-    /// check, or as another caller. With no bug enabled, it only gives the simulator a chance to add a delay, and
-    /// returns `resolved` unchanged.
+    /// Hook for planted bugs in serializable reads. Returns the caller and the state with which the read is then
+    /// executed.
+    ///
+    /// The `serializable-no-recheck` bugs check the permission on one state, but return a later state to read from. The
+    /// bug `shared-identity-slot/a` returns the caller of another call.
+    ///
+    /// With no bug enabled, the function returns `resolved` unchanged. The simulator may add a delay first.
     pub(in crate::api) async fn planted_split_check_from_read(
         &self,
         call: &CallContext,
@@ -158,9 +172,10 @@ impl Api {
         Ok(resolved)
     }
 
-    /// Hook for the planted bug that repeats the lookup of a read's caller for as long as the caller's auth revision is
-    /// stale. An anonymous caller always has revision 0, so the loop never ends. With no bug enabled, it returns
-    /// `resolved` unchanged.
+    /// Hook for the planted bug `old-revision-retry-spin`. With no bug enabled, it returns `resolved` unchanged.
+    ///
+    /// With the bug, it looks up the caller of a read again and again, until the caller's auth revision matches the
+    /// member's. An anonymous caller always has auth revision 0, so the loop never ends.
     pub(in crate::api) async fn planted_retry_on_old_revision(
         &self,
         call: &CallContext,
@@ -178,8 +193,8 @@ impl Api {
         Ok(resolved)
     }
 
-    /// Whether the planted bug `stale-member-check/b` makes this member assume that auth is disabled. It affects
-    /// non-leaders that started while auth was disabled.
+    /// Whether this member wrongly assumes that auth is disabled, because of the planted bug `stale-member-check/b`.
+    /// The bug affects a member that started while auth was disabled and is not the leader.
     fn planted_assumes_auth_disabled(&self) -> bool {
         planted(Bug::StaleMemberCheckB)
             && !self.planted_auth_enabled_at_start
@@ -187,8 +202,8 @@ impl Api {
     }
 }
 
-/// Whether a planted bug checks the permission for `op` before it is proposed, instead of when its log entry is
-/// applied.
+/// Whether an enabled planted bug moves the permission check for `op` to the API layer. The permission is then checked
+/// before `op` is proposed, instead of when its log entry is applied.
 fn planted_checks_at_api_layer(op: &Op) -> bool {
     match op {
         Op::Put(_) | Op::DeleteRange(_) | Op::Txn(_) => planted(Bug::CheckAtApiLayerA),

@@ -3,8 +3,9 @@
 use crate::state::Caller;
 use std::sync::{Mutex, PoisonError};
 
-/// A single caller identity shared by all calls of a member. Only planted bugs use it. Normally each call has its own
-/// caller and this stays empty.
+/// One client identity that all calls on a member share. It exists only for deliberately planted bugs, which use it to
+/// mix up the identities of concurrent calls. Without those bugs, each call keeps its own identity and this value stays
+/// `None`.
 #[derive(Default)]
 pub(super) struct PlantedSharedCaller(Mutex<Option<Caller>>);
 

@@ -15,7 +15,8 @@ use crate::wire::request;
 use crate::wire::response::{self, key_value};
 use std::sync::Arc;
 
-/// Size in bytes at which a chunk is considered full.
+/// Soft limit on the size of one chunk of a `RangeStream` response, in bytes. No more keys are added to a chunk that
+/// has reached this size.
 const CHUNK_BYTES_SOFT_MAX: usize = 1 << 20;
 
 /// Iterator over the remaining chunks of a `RangeStream` response.
@@ -25,9 +26,10 @@ pub(in crate::api) struct RangeChunks {
     revision: i64,
     /// Whether the client asked for keys without values.
     keys_only: bool,
-    /// The keys that remain to be sent, without their values.
+    /// The keys that have not been sent to the client yet. Their values are not loaded until the keys are sent.
     keys: std::vec::IntoIter<KeyValue>,
-    /// The fields that only the last chunk carries: `header`, `count` and `more`.
+    /// Template for the last chunk of the response. It holds the fields that no earlier chunk carries: `header`,
+    /// `count` and `more`.
     last_chunk: Option<pb::RangeResponse>,
 }
 

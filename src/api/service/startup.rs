@@ -4,17 +4,19 @@ use super::Api;
 use crate::node::NodeError;
 use tokio::time::{Instant, sleep};
 
-/// Failure reason that health checks report while the member is still catching up after a start.
+/// Error text that the health checks report while a member that has just started is still catching up with the cluster.
 pub(in crate::api) const STARTING: &str =
     "the member is starting and has not caught up with the cluster yet";
 
 impl Api {
-    /// Whether the member has caught up since its start and may serve from its local state.
+    /// Whether this member has caught up with the cluster since it started. Only then may it serve requests from its
+    /// local state.
     pub(in crate::api) fn has_caught_up(&self) -> bool {
         self.node.has_caught_up()
     }
 
-    /// Waits until the starting member has caught up with the cluster.
+    /// Waits until this member has caught up with the cluster after starting. The member catches up by replaying its
+    /// log or by completing a ReadIndex request.
     ///
     /// # Errors
     /// Returns the error of the ReadIndex request if that request does not complete before `deadline`, or
@@ -37,7 +39,8 @@ impl Api {
         .await
     }
 
-    /// Waits without a deadline until the member has caught up. Returns `None` if the member stops first.
+    /// Waits until this member has caught up with the cluster after starting. The wait has no deadline. Returns `None`
+    /// if the member stops first.
     pub(super) async fn caught_up(&self) -> Option<()> {
         let config = self.node.config();
         loop {

@@ -18,10 +18,11 @@ pub(in crate::api) fn range(request: &pb::RangeRequest) -> Result<(), RequestErr
     Ok(())
 }
 
-/// Validates a `RangeStream` request, which must be in ascending key order and have no revision filter.
+/// Validates a `RangeStream` request. The request must ask for the keys in ascending key order, and it must not filter
+/// them by revision.
 ///
-/// A sort target other than the key is rejected even if no sort order is given. etcd accepts such a request as
-/// unsorted, and then returns inconsistent chunks (etcd issue 22612).
+/// A request to sort by anything other than the key is rejected, even if the request gives no sort order. etcd treats
+/// such a request as unsorted and accepts it, but then returns inconsistent chunks (etcd issue 22612).
 pub(in crate::api) fn range_stream(request: &pb::RangeRequest) -> Result<(), RequestError> {
     range(request)?;
     let is_by_key = request.sort_target() == pb::range_request::SortTarget::Key;
@@ -57,14 +58,18 @@ pub(in crate::api) fn delete_range(request: &pb::DeleteRangeRequest) -> Result<(
     non_empty(&request.key)
 }
 
-/// Maximum nesting depth of transactions. Every accepted request must still decode from the raft log, where a log entry
-/// wraps it in further protobuf messages. Each level of nesting takes two messages, and the decoder's recursion limit
-/// is slightly above twice this value.
+/// Maximum depth to which transactions may be nested.
+///
+/// The limit ensures that every accepted request can be decoded again from the raft log. Each level of nesting adds two
+/// levels of protobuf messages, and the log entry adds a few more around the request. The recursion limit of the
+/// protobuf decoder is only slightly more than twice this value.
 const NESTING_MAX: usize = 40;
 
-/// Validates a transaction and everything nested in it. A transaction's size is the length of the longest of its
-/// compare, success and failure lists. That size plus the sizes of the enclosing transactions must not exceed
-/// `ops_max`.
+/// Validates a transaction, including all transactions that are nested in it.
+///
+/// `ops_max` limits the size of a transaction. The size is the length of the longest of its three lists: `compare`,
+/// `success` and `failure`. For a nested transaction, the sizes of all enclosing transactions are added to its own size
+/// before the limit is checked.
 pub(in crate::api) fn txn(request: &pb::TxnRequest, ops_max: usize) -> Result<(), RequestError> {
     txn_ops(request, ops_max, NESTING_MAX)?;
     branch_write_set(&request.success)?;
@@ -124,11 +129,13 @@ struct BranchWriteSet {
     deletes: DeletedRanges,
 }
 
-/// Collects the keys that a branch writes, and rejects a branch that puts a key twice or both puts and deletes it.
+/// Collects the keys that `ops`, one branch of a transaction, writes. Fails if the branch puts the same key twice, or
+/// if it both puts and deletes a key.
 ///
-/// The two branches of a nested transaction are mutually exclusive, so they may write the same key. As in etcd, a
-/// delete in a nested transaction conflicts with puts in later nested transactions and in the branch itself, but not
-/// with puts in earlier nested transactions.
+/// The success and failure branches of a nested transaction may write the same key, because only one of them runs.
+///
+/// A delete inside a nested transaction is treated as in etcd. It conflicts with a put that is directly in `ops`, and
+/// with a put in a later nested transaction. It does not conflict with a put in an earlier nested transaction.
 fn branch_write_set(ops: &[pb::RequestOp]) -> Result<BranchWriteSet, RequestError> {
     let mut write_set = BranchWriteSet::default();
     for op in ops {
@@ -159,9 +166,10 @@ fn branch_write_set(ops: &[pb::RequestOp]) -> Result<BranchWriteSet, RequestErro
 }
 
 impl BranchWriteSet {
-    /// Records a put of `key`, or fails if it conflicts with another write in this set. `excluded` holds the keys put
-    /// by the opposite branch of the same nested transaction. They do not conflict, because only one of the two
-    /// branches runs.
+    /// Adds a put of `key` to this set of writes. Fails if the set already contains a put or a delete of `key`.
+    ///
+    /// There is one exception. If the put is in one branch of a nested transaction, `excluded` holds the keys that the
+    /// other branch puts. A put of one of those keys is not a conflict, because only one of the two branches runs.
     fn put(&mut self, key: &Bytes, excluded: Option<&BTreeSet<Bytes>>) -> Result<(), RequestError> {
         let other_branch = excluded.is_some_and(|puts| puts.contains(key));
         if self.deletes.contains(key) || (self.puts.contains(key) && !other_branch) {
@@ -172,16 +180,17 @@ impl BranchWriteSet {
     }
 }
 
-/// A union of deleted key ranges, stored as disjoint intervals that map the start key to the exclusive end key.
+/// The set of keys that a transaction deletes, stored as key ranges that do not overlap. Each map entry leads from the
+/// first key of a range to the exclusive end of that range.
 #[derive(Default)]
 struct DeletedRanges(BTreeMap<Bytes, Bytes>);
 
 impl DeletedRanges {
-    /// Adds a deleted key range, given as the `key` and `range_end` of the request.
+    /// Adds the key range that a delete operation covers. `key` and `range_end` are the fields of the delete request.
     ///
-    /// A `range_end` of one zero byte normally means "all keys from `key` on". As in etcd, it is taken as a literal end
-    /// key here, so the range is empty and conflicts with nothing. A transaction may therefore delete everything and
-    /// then put keys.
+    /// In etcd's API, a `range_end` of one zero byte normally means "all keys from `key` on". This check instead treats
+    /// the zero byte as an ordinary end key, as etcd's check does. Such a range is therefore empty and conflicts with
+    /// no put. As a result, a transaction may delete all keys and then put new ones.
     fn add(&mut self, key: &Bytes, range_end: &Bytes) {
         let end = if range_end.is_empty() {
             successor(key)

@@ -6,7 +6,8 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::time::sleep;
 
-/// Sends one GET request to member `at` on a new connection, and returns the status and body of the response.
+/// Sends one HTTP GET request for the path `target` to the member with index `at`, on a new connection. Returns the
+/// status code and the body of the response.
 pub(super) async fn http_get(at: usize, target: &str) -> (u16, String) {
     let address = format!("10.0.0.{}:2379", at + 1);
     let mut stream = TcpStream::connect(&address).await.unwrap();

@@ -18,7 +18,7 @@ impl TestClient {
         Ok(response.into_inner())
     }
 
-    /// Renews a lease once on a new keep-alive stream, and returns its TTL.
+    /// Opens a new keep-alive stream, renews lease `id` once on it, and returns the TTL that the server reports.
     async fn keep_alive(&self, id: i64) -> Result<i64, tonic::Status> {
         let messages = tokio_stream::iter([pb::LeaseKeepAliveRequest { id }]);
         let request = self.build_request(messages);

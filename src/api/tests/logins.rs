@@ -11,18 +11,20 @@ const AUTH_FAILED: (i32, &str) = (
     "etcdserver: authentication failed, invalid user ID or password",
 );
 
-/// Outcome of a login with the old password that races with a password change.
+/// Outcome of a login that uses the old password while that password is being changed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum LoginRaceOutcome {
     /// The login failed and no token was issued.
     Rejected,
-    /// A token was issued, but it was invalid once the change was acknowledged.
+    /// The login returned a token, but the token was no longer valid after the password change had been acknowledged.
     IssuedAndRevoked,
-    /// A token was issued and stayed valid after the change. This is a violation.
+    /// The login returned a token, and the token was still valid after the password change. A correct server never
+    /// produces this outcome.
     Survived,
 }
 
-/// Changes a password while a login with the old password is in progress. The seed sets the login's start time.
+/// Changes a user's password while a login with the old password is in progress, and returns the outcome of the login.
+/// `seed` determines when the login starts.
 fn run_login_race(seed: u64, bug: Option<Bug>) -> LoginRaceOutcome {
     simulate(seed, bug, move |cluster| async move {
         let root = cluster.enable_auth().await;
@@ -146,8 +148,8 @@ fn login_times_out_if_password_keeps_changing() {
     });
 }
 
-/// Logs in with a new password on an isolated member that has not applied the change. The member is reconnected during
-/// the login.
+/// Isolates one member, changes a user's password on the other members, and then logs in on the isolated member with
+/// the new password. The member is reconnected while the login is in progress. Returns the result of the login.
 fn login_on_lagging_member(bug: Option<Bug>) -> Result<String, tonic::Status> {
     simulate(3, bug, |cluster| async move {
         let root = cluster.enable_auth().await;

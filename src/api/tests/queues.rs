@@ -11,7 +11,8 @@ use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 use tonic::Status;
 
-/// Token TTL for these tests. It is much shorter than the lock waits, so tokens expire while clients wait.
+/// Lifetime of auth tokens in these tests. It is much shorter than the time for which clients wait for a lock, so their
+/// tokens expire during the wait.
 const TOKEN_TTL: Duration = Duration::from_secs(5);
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -24,7 +25,7 @@ async fn lock(client: &TestClient, lease: i64) -> Result<LockResponse, Status> {
     Ok(service.lock(request).await?.into_inner())
 }
 
-/// Starts a `Lock` call in the background and asserts that it blocks.
+/// Starts a `Lock` call in a background task, and asserts that the call is still waiting for the lock one second later.
 async fn spawn_waiter(client: &TestClient, lease: i64) -> JoinHandle<Result<LockResponse, Status>> {
     let client = client.clone();
     let waiting = tokio::spawn(async move { lock(&client, lease).await });
@@ -45,7 +46,7 @@ async fn grant(client: &TestClient, id: i64) {
     service.lease_grant(request).await.unwrap();
 }
 
-/// Returns the number of keys in the lock's queue, counting the holder and all waiters.
+/// Returns the number of clients that hold the lock or wait for it. Each of them has one key in the lock's queue.
 async fn queue_length(client: &TestClient) -> i64 {
     let request = client.build_request(pb::RangeRequest {
         key: "q/".into(),
@@ -57,7 +58,8 @@ async fn queue_length(client: &TestClient) -> i64 {
     service.range(request).await.unwrap().into_inner().count
 }
 
-/// Enables auth and returns clients for `root` on member 0 and `bob` on member 1. `bob` may only use the lock `q`.
+/// Enables auth and creates the user `bob`, whose only permission is to use the lock named `q`. Returns two clients.
+/// The first is logged in as `root` on member 0, and the second as `bob` on member 1.
 async fn set_up_users(cluster: &TestCluster) -> (TestClient, TestClient) {
     let root = cluster.enable_auth().await;
     let mut auth = root.auth();
@@ -95,7 +97,8 @@ async fn log_in_bob(cluster: &TestCluster) -> TestClient {
     client.with("token", &token)
 }
 
-/// Logs in as `root` again, for use after the earlier token has expired.
+/// Logs in as `root` and returns a client with the new token. Tests call it after the previous token of `root` has
+/// expired.
 async fn log_in_root(cluster: &TestCluster) -> TestClient {
     let client = cluster.client(0);
     let token = client.login("root", "rootpw").await.unwrap();

@@ -21,11 +21,12 @@ use tonic::{Request, Status};
 
 const CLUSTER_TOKEN: &str = "cluster";
 
-/// Client-side timeout of a call. It is longer than the member's own request timeout, so that the member's error
-/// arrives first.
+/// Time after which a test client gives up on a call. It is longer than the server's request timeout, so that the
+/// client receives the server's timeout error instead of timing out itself.
 const CALL_TIMEOUT: Duration = Duration::from_secs(12);
 
-/// Runs `test` against a simulated cluster of three members. `bug` is a deliberately planted bug to enable, if any.
+/// Runs `test` against a simulated cluster of three members. If `bug` is set, that deliberately planted bug is switched
+/// on in the members.
 pub(super) fn simulate<T, F, Fut>(seed: u64, bug: Option<Bug>, test: F) -> T
 where
     T: Send + 'static,
@@ -35,7 +36,8 @@ where
     simulate_with(TOKEN_TTL, seed, bug, test)
 }
 
-/// Runs a test against a simulated cluster of three members whose simple tokens have the TTL `token_ttl`.
+/// Runs `test` against a simulated cluster of three members, in which simple tokens expire after being unused for
+/// `token_ttl`.
 pub(super) fn simulate_with<T, F, Fut>(
     token_ttl: Duration,
     seed: u64,
@@ -58,12 +60,14 @@ where
 /// A simulated cluster of three members, numbered from 0.
 pub(super) struct TestCluster {
     machines: Vec<NodeHandle>,
-    /// The events that the members have reported about the calls that they proposed or served.
+    /// Log of the client calls that the members have handled. For each call, it records whether the member proposed the
+    /// call to raft or answered it from local state.
     pub(super) observed: Arc<ObservedCalls>,
 }
 
-/// Test observer that records the client's request id of each call, and whether the call was `proposed` to raft or
-/// `served` as a read.
+/// An `Observer` for tests that keeps a list of the calls that members have handled. Each item holds a label and the
+/// request id that the client sent. The label is `"proposed"` if the call was proposed to raft, and `"served"` if it
+/// was answered from the member's state.
 #[derive(Default)]
 pub(super) struct ObservedCalls(Mutex<Vec<(&'static str, String)>>);
 
@@ -157,7 +161,7 @@ impl TestCluster {
         }
     }
 
-    /// Opens a new connection to member `at`, without credentials.
+    /// Returns a client with a new connection to the member with index `at`. The client sends no credentials.
     pub(super) fn client(&self, at: usize) -> TestClient {
         let channel = Channel::new(format!("10.0.0.{}:2379", at + 1), ChannelOptions::default());
         TestClient {
@@ -166,12 +170,12 @@ impl TestCluster {
         }
     }
 
-    /// Partitions member `at` from its peers. Clients can still reach it.
+    /// Cuts the network links between the member with index `at` and its peers. Clients can still reach the member.
     pub(super) fn isolate(&self, at: usize) {
         self.for_each_peer_link(at, |one, other| NetSim::current().clog_link(one, other));
     }
 
-    /// Reconnects a member that [`TestCluster::isolate`] partitioned.
+    /// Reconnects the member with index `at` to its peers, after [`TestCluster::isolate`] has cut it off from them.
     pub(super) fn heal(&self, at: usize) {
         self.for_each_peer_link(at, |one, other| NetSim::current().unclog_link(one, other));
     }
@@ -193,8 +197,8 @@ impl TestCluster {
         }
     }
 
-    /// Writes the key `foo`, creates the users `root` and `alice` with the root role, and enables auth. Returns a
-    /// client that is logged in as `root` on member 0.
+    /// Prepares the cluster for a test and enables auth. The method first writes the key `foo`, and creates the users
+    /// `root` and `alice`, both with the root role. Returns a client that is logged in as `root` on member 0.
     pub(super) async fn enable_auth(&self) -> TestClient {
         let client = self.client(0);
         let start = Instant::now();
@@ -237,7 +241,7 @@ impl TestCluster {
     }
 }
 
-/// A test client: one connection and the metadata that is sent with each call.
+/// A gRPC client for tests. It holds one connection, and the metadata that it sends with each call.
 #[derive(Clone)]
 pub(super) struct TestClient {
     pub(super) channel: Channel,
@@ -245,7 +249,8 @@ pub(super) struct TestClient {
 }
 
 impl TestClient {
-    /// Returns a client on the same connection whose only gRPC metadata is the given key and value.
+    /// Returns a new client that shares this client's connection. The new client sends `key` with `value` as its only
+    /// gRPC metadata.
     pub(super) fn with(&self, key: &'static str, value: &str) -> TestClient {
         TestClient {
             channel: self.channel.clone(),
@@ -296,7 +301,8 @@ impl TestClient {
             .map(|_| ())
     }
 
-    /// Changes a password by sending a ready-made hash, so that the member spends no time hashing.
+    /// Changes the password of the user `name` by sending a precomputed password hash. The change is fast, because the
+    /// member does not have to hash a password.
     pub(super) async fn change_hash(&self, name: &str, hash: &str) -> Result<(), Status> {
         use base64::Engine as _;
         let request = pb::AuthUserChangePasswordRequest {
@@ -340,7 +346,7 @@ impl TestClient {
     }
 }
 
-/// Returns the gRPC code number and message of a failed call, or `None` if it succeeded.
+/// Returns the numeric gRPC status code and the error message of a failed call. Returns `None` if the call succeeded.
 pub(super) fn error_code_and_text<T>(result: &Result<T, Status>) -> Option<(i32, &str)> {
     result
         .as_ref()

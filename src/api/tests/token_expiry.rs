@@ -7,13 +7,13 @@ use tokio::time::sleep;
 
 const TTL: Duration = Duration::from_secs(2);
 
-/// An idle time of over 1.5 times the token TTL, after which a token must have expired.
+/// Time after which an unused token is certain to have expired. It is a little more than 1.5 times the token TTL.
 const EXPIRED_IDLE_TIME: Duration = Duration::from_millis(3_200);
 
 const INVALID: Option<(i32, &str)> = Some((16, "etcdserver: invalid auth token"));
 
-/// Uses one token on all members in turn for about five TTLs, and leaves a second token idle. Returns whether the idle
-/// token still works.
+/// Logs in twice to get two tokens. Keeps using the first token for about five times the token TTL, on each member in
+/// turn, and leaves the second token unused. Returns whether the unused token is still accepted afterwards.
 async fn idle_token_works(cluster: TestCluster) -> bool {
     cluster.enable_auth().await;
     let used = cluster.client(0).login("alice", "alicepw").await.unwrap();

@@ -53,8 +53,8 @@ impl WatchStreamClient {
             .unwrap()
     }
 
-    /// Returns the next `count` events, as `key=value` for a put and `-key` for a delete. A previous value is appended
-    /// after a slash.
+    /// Returns the next `count` watch events as strings. A put is formatted as `key=value`, and a delete as `-key`. If
+    /// the event includes the key's previous value, a slash and that value are appended, as in `key=new/old`.
     async fn changes(&mut self, count: usize) -> Vec<String> {
         let mut changes = Vec::new();
         while changes.len() < count {
@@ -163,7 +163,8 @@ fn watch_delivers_past_and_live_events_once_and_in_order() {
     });
 }
 
-/// Creates the user `bob` with read permission on the range from `k` to `l`, and returns a logged-in client.
+/// Creates the user `bob`, who may read the keys in the range `["k", "l")`. Returns a client that is logged in as
+/// `bob`.
 async fn add_reader_bob(cluster: &TestCluster, root: &TestClient) -> TestClient {
     let add = pb::AuthUserAddRequest {
         name: "bob".to_owned(),

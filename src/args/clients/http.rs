@@ -69,7 +69,7 @@ pub(in crate::args) struct HttpArgs {
     host_whitelist: Vec<String>,
 }
 
-/// Value of `--v2-auth`: the point at which the permissions of v2 requests are checked.
+/// Value of the `--v2-auth` flag. It selects when the permissions of a v2 API request are checked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum V2AuthArg {
     /// Check permissions when the request is applied from the raft log.
@@ -79,7 +79,7 @@ enum V2AuthArg {
 }
 
 impl HttpArgs {
-    /// Returns the HTTP settings that the flags select. `secured` says whether the member has a certificate for client
+    /// Builds the HTTP settings from the flags. `secured` is true if the member has a TLS certificate for client
     /// connections.
     ///
     /// # Errors

@@ -7,7 +7,7 @@ use super::duration::duration;
 use gatehouse::config::{CLIENT_RULES, ClientRules};
 use std::time::Duration;
 
-/// Flags for client connections: the limit on concurrent gRPC streams, and keep-alive pings.
+/// Flags for client connections. They limit the number of concurrent gRPC streams, and they configure keep-alive pings.
 #[derive(clap::Args, Debug)]
 pub(super) struct ClientArgs {
     /// Maximum number of concurrent calls on one connection; further calls wait in the client.
@@ -25,7 +25,7 @@ pub(super) struct ClientArgs {
 }
 
 impl ClientArgs {
-    /// Returns the client connection settings that the flags select.
+    /// Builds the settings for client connections from the flags.
     pub(super) fn rules(&self) -> ClientRules {
         let (interval, timeout) = (self.grpc_keepalive_interval, self.grpc_keepalive_timeout);
         let has_pings = !interval.is_zero() && !timeout.is_zero();

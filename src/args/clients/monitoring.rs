@@ -3,7 +3,8 @@
 use clap::ValueEnum;
 use gatehouse::config::ExtraConfig;
 
-/// Flags that set the detail of metrics and the health status during defragmentation.
+/// Flags for monitoring. One flag sets how detailed the metrics are. The other sets whether the gRPC health service
+/// reports the member as not serving while it defragments its store.
 #[derive(clap::Args, Clone, Debug)]
 pub(in crate::args) struct MonitoringArgs {
     /// Detail of `/metrics`: `extensive` adds histograms of call durations.
@@ -16,7 +17,7 @@ pub(in crate::args) struct MonitoringArgs {
     experimental_stop_grpc_service_on_defrag: bool,
 }
 
-/// Value of `--metrics`: the level of detail of `/metrics`.
+/// Value of the `--metrics` flag. It selects how detailed the metrics at `/metrics` are.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum MetricsLevel {
     /// All metrics except call durations.
@@ -26,7 +27,7 @@ enum MetricsLevel {
 }
 
 impl MonitoringArgs {
-    /// Writes the monitoring settings that the flags select into `extras`.
+    /// Copies the values of the monitoring flags into the configuration `extras`.
     pub(in crate::args) fn add_to(&self, extras: &mut ExtraConfig) {
         extras.times_calls = self.metrics == MetricsLevel::Extensive;
         extras.yields_to_defragment = self.experimental_stop_grpc_service_on_defrag;

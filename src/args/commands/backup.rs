@@ -58,7 +58,7 @@ pub(crate) struct RestoreSettings {
     pub(crate) file: PathBuf,
     /// Path of the data directory to create.
     pub(crate) data_dir: PathBuf,
-    /// Cluster id, member id and initial cluster of the restored member.
+    /// Identity of the restored member: its cluster id, its member id, and the list of members in its new cluster.
     pub(crate) member: RestoredMemberConfig,
 }
 

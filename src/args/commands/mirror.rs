@@ -7,7 +7,8 @@ use std::fmt;
 use std::path::PathBuf;
 use std::str::FromStr;
 
-/// Prefix of the key in which `gatehouse mirror` records its progress by default. `--position` selects a different key.
+/// Prefix of the default key under which `gatehouse mirror` records its progress. The user can choose a different key
+/// with `--position`.
 pub(crate) const POSITION_KEY_PREFIX: &str = "gatehouse-mirror/";
 
 /// Arguments of `gatehouse mirror`.
@@ -85,7 +86,7 @@ pub(crate) struct MirrorArgs {
 /// User name and password with which the mirror logs in to a cluster.
 #[derive(Clone)]
 pub(crate) struct MirrorLogin {
-    /// The user name.
+    /// Name of the user that the mirror logs in as.
     pub(crate) name: String,
     /// The password. It is omitted from `Debug` output.
     pub(crate) password: Option<String>,
@@ -100,7 +101,8 @@ impl fmt::Debug for MirrorLogin {
 }
 
 impl FromStr for MirrorLogin {
-    /// Parsing a login never fails, because clap's error message would print the password.
+    /// Parsing `NAME:PASSWORD` must never fail. If it did, clap would print the value, including the password, in its
+    /// error message.
     type Err = Infallible;
 
     fn from_str(text: &str) -> Result<MirrorLogin, Infallible> {
@@ -118,18 +120,19 @@ impl FromStr for MirrorLogin {
 /// Connection settings for the source or the destination cluster of a mirror.
 #[derive(Debug)]
 pub(crate) struct MirrorClusterSettings {
-    /// URL (`http://host:port`) and address (`host:port`) of each member.
+    /// The members to connect to. Each item holds a member's URL (`http://host:port`) and the same member's address
+    /// (`host:port`).
     pub(crate) members: Vec<(String, String)>,
     /// Credentials to log in with, if any.
     pub(crate) login: Option<MirrorLogin>,
-    /// TLS files, if the URLs use `https://`.
+    /// Certificate files for connecting to the cluster. They are present only if the cluster's URLs use `https://`.
     pub(crate) tls: Option<ClientTlsFiles>,
 }
 
 /// Certificate files for a TLS client.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ClientTlsFiles {
-    /// CA certificates that verify the servers.
+    /// Path of the file with the CA certificates against which the servers' certificates are verified.
     pub(crate) authority: PathBuf,
     /// Client certificate and its private key, if any.
     pub(crate) client_certificate: Option<(PathBuf, PathBuf)>,
@@ -138,15 +141,15 @@ pub(crate) struct ClientTlsFiles {
 /// Validated settings of `gatehouse mirror`.
 #[derive(Debug)]
 pub(crate) struct MirrorSettings {
-    /// The source cluster.
+    /// Settings for connecting to the source cluster.
     pub(crate) from: MirrorClusterSettings,
-    /// The destination cluster.
+    /// Settings for connecting to the destination cluster.
     pub(crate) to: MirrorClusterSettings,
     /// Prefix of the keys to copy.
     pub(crate) prefix: String,
-    /// Key in the destination cluster in which the mirror records its progress.
+    /// Key under which the mirror records its progress. The key is stored in the destination cluster.
     pub(crate) position_key: String,
-    /// Whether existing keys in the destination may be overwritten and deleted.
+    /// Whether the mirror may overwrite or delete keys that already exist in the destination cluster.
     pub(crate) overwrite: bool,
     /// Maximum number of operations in one transaction.
     pub(crate) max_txn_ops: usize,
@@ -199,7 +202,8 @@ impl MirrorArgs {
     }
 }
 
-/// Validates the URLs and TLS flags of one cluster and builds its connection settings.
+/// Builds the settings for connecting to one of the mirror's two clusters. The URLs and the TLS flags for that cluster
+/// are validated first.
 fn cluster_connection(
     (flag, urls): (&'static str, &[HttpUrl]),
     login: Option<MirrorLogin>,

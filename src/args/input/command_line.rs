@@ -9,7 +9,7 @@ use clap::CommandFactory as _;
 use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::{OsStrExt as _, OsStringExt as _};
 
-/// Returns the flag values on the command line, in order.
+/// Parses the command line, and returns the value of each flag in the order in which the flags were given.
 ///
 /// # Errors
 /// Returns a clap error for an invalid command line, and also for `--help` and `--version`.
@@ -57,7 +57,8 @@ pub(super) fn parse_flags(
     Ok(given)
 }
 
-/// Splits an argument into flag name and optional value. Returns `None` if the argument is not a flag.
+/// Splits a command-line argument such as `--name=value` into the flag's name and its value, if it has one. Returns
+/// `None` if the argument is not a flag.
 fn split_flag(word: &OsStr) -> Option<(String, Option<OsString>)> {
     let bytes = word.as_bytes();
     let bytes = bytes.strip_prefix(b"--").or(bytes.strip_prefix(b"-"))?;
@@ -73,19 +74,23 @@ fn split_flag(word: &OsStr) -> Option<(String, Option<OsString>)> {
     (!name.is_empty() && !name.starts_with('-')).then_some((name, value))
 }
 
-/// Whether the argument is a known flag, and so cannot be the value of the preceding flag.
+/// Whether the command-line argument `word` is the name of a known flag. Such an argument is never treated as the value
+/// of the flag before it.
 fn is_known_flag(word: &OsStr) -> bool {
     split_flag(word).is_some_and(|(name, _)| table::find(&name).is_some())
 }
 
-/// Returns the clap "error" that prints the help or the version.
+/// Returns the `clap::Error` that prints the help text or the version. clap represents both as errors, although nothing
+/// has failed. `argument` is the flag that the user gave, such as `--help`.
 fn help_or_version(argument: &str) -> clap::Error {
     let parsed = Args::command().try_get_matches_from(["gatehouse", argument]);
     parsed.expect_err("clap reports help and version requests as errors")
 }
 
-/// Returns the clap error for a flag that is not in the flag table. The help flags are not in the table either, because
-/// etcd gets them from Go's `flag` package, so they are handled here too.
+/// Returns the clap error for the flag `name`, which is not in the table of known flags.
+///
+/// The flags that request help, such as `--help`, also end up here. They are not in the table, because etcd does not
+/// define them itself but gets them from Go's `flag` package. For them, the returned error prints the help text.
 fn unknown_flag_error(name: &str) -> clap::Error {
     match name {
         "h" => help_or_version("-h"),

@@ -7,8 +7,8 @@ use std::ffi::OsString;
 /// Environment variable that lets etcd run on an unsupported architecture. Gatehouse ignores it without a warning.
 const UNSUPPORTED_ARCH_VARIABLE: &str = "ETCD_UNSUPPORTED_ARCH";
 
-/// Returns the flag values set by `ETCD_*` environment variables, and the names of any `ETCD_*` variables that match no
-/// flag. As in etcd, an empty variable counts as unset.
+/// Reads flag values from the `ETCD_*` environment variables. Returns those values, and also the names of the `ETCD_*`
+/// variables that correspond to no flag. As in etcd, a variable with an empty value is treated as unset.
 pub(super) fn parse_variables(
     variables: impl IntoIterator<Item = (OsString, OsString)>,
 ) -> (Vec<FlagInput>, Vec<String>) {

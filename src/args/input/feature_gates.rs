@@ -4,7 +4,8 @@ use super::value::FlagInput;
 use crate::args::table::find_feature_gate;
 use std::ffi::OsString;
 
-/// Replaces each `--feature-gates` value with the equivalent boolean flags, one for each feature that it lists.
+/// Replaces each `--feature-gates` value in `given` with ordinary boolean flags. Each feature that the value lists
+/// becomes the one flag that has the same effect.
 ///
 /// # Errors
 /// Returns a usage error for an unknown feature.

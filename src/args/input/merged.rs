@@ -7,16 +7,18 @@ use crate::args::table::{FlagDefinition, FlagSupport, FlagType};
 use crate::args::usage::usage_error;
 use std::collections::BTreeMap;
 
-/// The effective value of each flag, keyed by flag name.
+/// The value that applies to each flag after all sources, such as the command line and the environment, have been
+/// merged. The map is keyed by flag name.
 #[derive(Debug)]
 pub(crate) struct MergedFlags(BTreeMap<&'static str, FlagInput>);
 
 impl MergedFlags {
-    /// Merges the flag values from `sources`, such as the environment and the command line. A later source overrides an
-    /// earlier one, and within a source the last value wins.
+    /// Merges the flag values from several `sources`, such as the environment and the command line. A later source
+    /// overrides an earlier one. If one source sets a flag several times, the last value wins.
     ///
     /// # Errors
-    /// Returns a usage error if one source sets a flag under two different names, or names an unknown feature.
+    /// Returns a usage error if one source sets the same flag under two different names. Also returns one if
+    /// `--feature-gates` names an unknown feature.
     pub(super) fn new(
         sources: impl IntoIterator<Item = Vec<FlagInput>>,
     ) -> Result<MergedFlags, clap::Error> {
@@ -39,12 +41,13 @@ impl MergedFlags {
         Ok(MergedFlags(merged))
     }
 
-    /// Returns the effective value of the flag `name`.
+    /// Returns the value that applies to the flag `name` after all sources have been merged.
     pub(super) fn get(&self, name: &str) -> Option<&FlagInput> {
         self.0.get(name)
     }
 
-    /// Converts a validation error to a usage error that also names the source of the flag's value.
+    /// Converts the error about an invalid flag into a clap usage error. The message is extended with the place that
+    /// the flag's value came from, such as an environment variable.
     pub(crate) fn to_usage_error(&self, error: &ArgsError) -> clap::Error {
         let text = error.to_string();
         match self.get(error.flag()) {
@@ -53,7 +56,8 @@ impl MergedFlags {
         }
     }
 
-    /// Returns the values of the supported flags. As in etcd, an empty string counts as unset, except for `--name` and
+    /// Returns the values that were given for the flags that Gatehouse supports. As in etcd, a flag that is set to the
+    /// empty string counts as not given, so it is left out. The two exceptions are `--name` and
     /// `--initial-cluster-token`.
     pub(super) fn supported_values(&self) -> impl Iterator<Item = &FlagInput> {
         let is_text = |value| matches!(value, FlagType::Text | FlagType::Urls | FlagType::List);
@@ -67,7 +71,8 @@ impl MergedFlags {
             .filter(is_set)
     }
 
-    /// Returns a description of each flag that was given but has no effect, with the reason.
+    /// Returns a description of each flag that the user gave but that Gatehouse ignores. Each description names the
+    /// flag and says why the flag has no effect.
     ///
     /// # Errors
     /// Returns a usage error if a value is invalid, or if a flag is unsupported and would be unsafe to ignore.

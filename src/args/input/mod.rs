@@ -16,21 +16,27 @@ use std::ffi::OsString;
 use std::path::Path;
 pub(crate) use value::{FlagInput, FlagSource};
 
-/// Name of the flag for the configuration file, which overrides all other flags and variables.
+/// Name of the flag that specifies a configuration file. If such a file is given, all other flags and environment
+/// variables are ignored.
 const CONFIG_FILE: &str = "config-file";
 
 /// Result of parsing the command line, the environment and the configuration file.
 #[derive(Debug)]
 pub(crate) struct ParsedFlags {
     pub(crate) args: Args,
-    /// Warnings to log, such as flags that have no effect. Each is one line.
+    /// Warnings that the program should log, for example about flags that have no effect. Each warning is a single
+    /// line.
     pub(crate) warnings: Vec<String>,
-    /// The flag values with their sources, for use in later error messages.
+    /// The value of each flag, together with the place that the value came from. Later error messages use it to say
+    /// where an invalid value was set.
     pub(crate) merged_flags: MergedFlags,
 }
 
-/// Parses the command line `words` (without the program name) and the environment `variables`. If either names a
-/// configuration file, `read_file` reads it and all other flags and variables are ignored.
+/// Parses the command-line arguments `words` and the environment `variables`. `words` must not include the program
+/// name.
+///
+/// If an argument or a variable names a configuration file, the closure `read_file` is called to read that file. All
+/// other arguments and variables are then ignored.
 ///
 /// # Errors
 /// Returns a clap error for invalid input, and also for `--help` and `--version`. The caller should print it and exit.
@@ -72,7 +78,8 @@ pub(crate) fn read(
     })
 }
 
-/// Formats `items` as one warning line, or returns `None` if there are no items.
+/// Formats a one-line warning that consists of `label` followed by the list of `items`. Returns `None` if there are no
+/// items.
 fn format_warning(label: &str, items: impl IntoIterator<Item = String>) -> Option<String> {
     let items: Vec<String> = items.into_iter().collect();
     (!items.is_empty()).then(|| format!("{label}: {}", items.join(", ")))

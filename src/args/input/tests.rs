@@ -15,7 +15,8 @@ fn read_all(line: &str, environment: &[(&str, &str)]) -> Result<ParsedFlags, Str
     read(words, variables(environment), no_file).map_err(|error| error.to_string())
 }
 
-/// Parses the input and returns three sample settings: `--name`, `--election-timeout` and `--client-cert-auth`.
+/// Parses the command `line` and the `environment`, and returns the resulting values of three flags: `--name`,
+/// `--election-timeout` and `--client-cert-auth`.
 fn sample_settings(line: &str, environment: &[(&str, &str)]) -> (String, u64, bool) {
     let args = read_all(line, environment).expect(line).args;
     let name = args.cluster.name().unwrap().to_owned();

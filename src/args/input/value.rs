@@ -5,12 +5,12 @@ use crate::args::usage::usage_error;
 use std::ffi::OsString;
 use std::fmt;
 
-/// A value that the user gave for a flag, with its source.
+/// A value that the user gave for a flag, together with the place that the value came from, such as the command line.
 #[derive(Clone, Debug)]
 pub(crate) struct FlagInput {
-    /// The flag that the value belongs to.
+    /// Definition of the flag for which this value was given.
     pub(crate) flag: &'static FlagDefinition,
-    /// The name under which the flag was given, which may be an older alias.
+    /// The flag name that the user wrote. It may be an older alias of the flag's current name.
     pub(crate) name: String,
     pub(crate) value: OsString,
     pub(crate) source: FlagSource,
@@ -19,17 +19,17 @@ pub(crate) struct FlagInput {
 /// Source of a flag value: the command line, an environment variable or the configuration file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum FlagSource {
-    /// The command line.
+    /// The value was given on the command line.
     CommandLine,
-    /// The environment variable with this name.
+    /// The value came from the environment variable with this name.
     Variable(String),
-    /// A position in the configuration file.
+    /// The value came from the configuration file. The fields give its position in that file.
     File {
-        /// Path of the file, as the user gave it.
+        /// Path of the configuration file, exactly as the user gave it.
         path: String,
-        /// Line number, starting at 1.
+        /// Line of the value in the configuration file. The first line is 1.
         line: usize,
-        /// Column number, starting at 1.
+        /// Column of the value in the configuration file. The first column is 1.
         column: usize,
     },
 }
@@ -47,7 +47,8 @@ impl fmt::Display for FlagSource {
 }
 
 impl FlagInput {
-    /// Returns the flag or variable name as the user wrote it.
+    /// Returns the name under which the user gave this value. That is either a flag such as `--name` or an environment
+    /// variable such as `ETCD_NAME`.
     pub(super) fn label(&self) -> String {
         match &self.source {
             FlagSource::Variable(name) => name.clone(),
@@ -55,8 +56,9 @@ impl FlagInput {
         }
     }
 
-    /// Appends the source of this value, such as an environment variable, to the first line of the error message
-    /// `text`. Nothing is appended for a value from the command line.
+    /// Returns the error message `text`, extended with the place that this flag value came from, such as the name of an
+    /// environment variable. The place is added at the end of the message's first line. If the value came from the
+    /// command line, `text` is returned unchanged.
     pub(super) fn with_source(&self, text: &str) -> String {
         if self.source == FlagSource::CommandLine {
             return text.to_owned();
@@ -65,7 +67,8 @@ impl FlagInput {
         format!("{} ({}){}", &text[..end], self.source, &text[end..])
     }
 
-    /// Builds a usage error for this flag value. The error says where the value came from.
+    /// Builds a usage error which says that this flag value is invalid for the given `reason`. The error also names the
+    /// place that the value came from, such as an environment variable.
     pub(super) fn to_error(&self, reason: &str) -> clap::Error {
         usage_error(self.with_source(reason))
     }

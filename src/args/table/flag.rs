@@ -3,7 +3,8 @@
 use super::value::FlagType;
 use std::fmt;
 
-/// Definition of one flag in the flag table.
+/// Definition of one command-line flag: its name, its value type, the etcd releases that have it, and how Gatehouse
+/// handles it.
 #[derive(Debug)]
 pub(crate) struct FlagDefinition {
     /// Name of the flag, without dashes.
@@ -14,8 +15,8 @@ pub(crate) struct FlagDefinition {
     pub(crate) support: FlagSupport,
 }
 
-/// The first and the last etcd 3.x release that have a flag, as minor version numbers. Only releases 3.4 to 3.6 are
-/// considered.
+/// The range of etcd releases that have a particular flag. The two fields are the minor versions of the first and the
+/// last such release. For example, `(5, 6)` means etcd 3.5 to 3.6. Only the releases 3.4 to 3.6 are taken into account.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct EtcdReleases(pub(super) u8, pub(super) u8);
 
@@ -25,7 +26,7 @@ pub(super) const SINCE_6: EtcdReleases = EtcdReleases(6, 6);
 pub(super) const UNTIL_5: EtcdReleases = EtcdReleases(4, 5);
 pub(super) const UNTIL_4: EtcdReleases = EtcdReleases(4, 4);
 pub(super) const BEFORE_4: EtcdReleases = EtcdReleases(0, 3);
-/// Placeholder release range for a flag that only Gatehouse has.
+/// Special value that marks a flag as specific to Gatehouse. No etcd release has such a flag.
 pub(super) const GATEHOUSE_ONLY: EtcdReleases = EtcdReleases(0, 0);
 
 /// Level of support that Gatehouse has for one of etcd's flags.
@@ -33,16 +34,17 @@ pub(super) const GATEHOUSE_ONLY: EtcdReleases = EtcdReleases(0, 0);
 pub(crate) enum FlagSupport {
     /// The flag works as it does in etcd.
     Supported,
-    /// The flag is an alias of the named flag.
+    /// The flag is an alias of another flag. The field is the name of that other flag.
     AliasOf(&'static str),
-    /// The flag is accepted and ignored. A value in `neutral_values` describes what the server does anyway, so it
-    /// causes no warning. For any other value, `reason` is logged as a warning.
+    /// Gatehouse accepts the flag but ignores it, and logs a warning that gives `reason`. There is no warning if the
+    /// flag's value is one of `neutral_values`, because those values ask for what the server does anyway.
     Ignored {
         neutral_values: &'static [&'static str],
         reason: &'static str,
     },
-    /// The flag is rejected, because ignoring it would be harmful. As an exception, the harmless values in
-    /// `neutral_values` are accepted. `instead` is the alternative that the error message suggests.
+    /// Gatehouse rejects the flag with an error, because ignoring the flag would be harmful. The error message suggests
+    /// the alternative in `instead`. As an exception, the flag is accepted if its value is one of `neutral_values`,
+    /// which are harmless.
     Rejected {
         neutral_values: &'static [&'static str],
         instead: &'static str,

@@ -16,7 +16,8 @@ mod value;
 pub(crate) use flag::{FlagDefinition, FlagSupport};
 pub(crate) use value::FlagType;
 
-/// All flags, grouped under the headings and in the order of `docs/flags.md`.
+/// All flags, in groups. Each group has the heading under which it appears in `docs/flags.md`, and the groups are in
+/// the same order as in that file.
 const TABLES: [(&str, &[FlagDefinition]); 6] = [
     ("Members and their cluster", member::FLAGS),
     ("Running", operation::FLAGS),
@@ -30,7 +31,7 @@ fn flags() -> impl Iterator<Item = &'static FlagDefinition> {
     TABLES.iter().flat_map(|(_, flags)| flags.iter())
 }
 
-/// Looks up a flag by name. An alias resolves to the flag's current name.
+/// Looks up a flag by name. If `name` is an alias, the definition of the flag that it stands for is returned.
 pub(crate) fn find(name: &str) -> Option<&'static FlagDefinition> {
     let flag = flags().find(|flag| flag.name == name)?;
     resolve_alias(flag)
@@ -49,7 +50,8 @@ fn resolve_alias(flag: &'static FlagDefinition) -> Option<&'static FlagDefinitio
     }
 }
 
-/// Returns the `--help` section for aliases and unsupported flags, which have no clap argument.
+/// Returns the section of `--help` that lists the flag aliases and the unsupported flags. clap cannot generate this
+/// section, because these flags are not declared as clap arguments.
 pub(crate) fn other_flags_help() -> String {
     let others = flags().filter(|flag| !matches!(flag.support, FlagSupport::Supported));
     let line = |flag: &FlagDefinition| {

@@ -5,30 +5,31 @@ use crate::args::duration::duration;
 /// Type of value that a flag accepts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum FlagType {
-    /// A boolean. The flag without a value means true.
+    /// The flag takes a boolean. Giving the flag without a value means true.
     Bool,
-    /// An integer.
+    /// The flag takes an integer.
     Count,
-    /// A duration, such as `1h30m`.
+    /// The flag takes a duration, such as `1h30m`.
     Duration,
-    /// A comma-separated list of URLs, which must not contain credentials.
+    /// The flag takes a comma-separated list of URLs. The URLs must not contain a user name or a password.
     Urls,
     /// A comma-separated list of strings.
     List,
-    /// Any string.
+    /// The flag takes any string.
     Text,
-    /// Any string, or no value at all. The value is never used.
+    /// The flag takes any string, and it may also be given without a value. The server never uses the value.
     Any,
 }
 
 impl FlagType {
-    /// Whether a flag of this type may be given without a value. If such a flag does have a value, it must be written
-    /// as `--flag=value`.
+    /// Whether a flag of this type may be given without a value. If the user does give such a flag a value, the form
+    /// must be `--flag=value` and not `--flag value`.
     pub(crate) fn is_optional(self) -> bool {
         matches!(self, FlagType::Bool | FlagType::Any)
     }
 
-    /// Returns the canonical spelling of a value, so that equal values compare equal.
+    /// Converts the flag value `text` to a canonical spelling, so that different spellings of one value compare equal.
+    /// For example, `1` and `TRUE` both become `true` for a boolean flag.
     ///
     /// # Errors
     /// Returns a description of the expected format if the value is invalid.
@@ -50,7 +51,8 @@ impl FlagType {
         }
     }
 
-    /// Whether the normalised value `text` equals one of `others` after normalisation.
+    /// Whether `text` equals one of the values in `others`. `text` must already be in normalised form. The values in
+    /// `others` are normalised before they are compared.
     pub(crate) fn is_one_of(self, text: &str, others: &[&str]) -> bool {
         others
             .iter()
@@ -58,8 +60,8 @@ impl FlagType {
     }
 }
 
-/// Normalises a comma-separated URL list, which may end in a comma. URLs with a user name or password are rejected
-/// here, because later error messages would print them.
+/// Normalises a comma-separated list of URLs. A trailing comma is allowed. A URL that contains a user name or a
+/// password is rejected at this early stage, because later error messages would print the URL.
 fn normalise_urls(text: &str) -> Result<String, String> {
     let urls = text.split(',').map(str::trim);
     let urls: Vec<&str> = urls.filter(|url| !url.is_empty()).collect();

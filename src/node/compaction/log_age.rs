@@ -6,14 +6,15 @@ use crate::config::Retention;
 use std::collections::VecDeque;
 use std::time::Duration;
 
-/// Minimum time for which an applied entry is kept for lagging members. A member that is down for longer gets a
-/// snapshot.
+/// Minimum time for which an applied entry is kept in the raft log, so that lagging members can catch up from the log.
+/// A member that is down for longer than this receives a snapshot instead.
 const RETENTION_MIN: Duration = Duration::from_secs(300);
 
-/// Number of samples taken per retention period.
+/// Number of times that the applied index is sampled during one retention period of the raft log.
 const SAMPLES_PER_RETENTION: u32 = 10;
 
-/// Samples of the applied index over time, used to find log entries that are old enough to truncate.
+/// Tracks the age of raft log entries, in order to find the entries that are old enough to truncate. It does so by
+/// periodically recording the applied index together with the current time.
 #[derive(Debug)]
 pub(super) struct LogAgeTracker {
     retention: Duration,
@@ -21,7 +22,8 @@ pub(super) struct LogAgeTracker {
 }
 
 impl LogAgeTracker {
-    /// Creates a tracker for a member whose automatic compaction uses `retention`.
+    /// Creates a tracker for the age of raft log entries. `retention` is the member's setting for automatic compaction,
+    /// which also determines how long log entries are kept.
     pub(super) fn new(retention: Retention) -> LogAgeTracker {
         let kept = match retention {
             Retention::Time(time) => time.max(RETENTION_MIN),
@@ -34,8 +36,9 @@ impl LogAgeTracker {
         }
     }
 
-    /// Records the applied index at time `now`. Returns the newest log index that is old enough to truncate, or `None`
-    /// if there is none or it was already returned.
+    /// Records that the applied index is `applied` at time `now`. Returns the highest log index whose entry is old
+    /// enough to truncate. Returns `None` if no entry is old enough, or if an earlier call has already returned that
+    /// index.
     pub(super) fn sample(&mut self, now: Duration, applied: u64) -> Option<u64> {
         let last = self.samples.back();
         if last.is_none_or(|(at, _)| now >= *at + self.retention / SAMPLES_PER_RETENTION) {

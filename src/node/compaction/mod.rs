@@ -19,8 +19,9 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};
 
-/// Minimum duration of one sleep while waiting for a time on the member's clock. If that clock runs slow, the remaining
-/// time would otherwise keep shrinking without reaching zero.
+/// Shortest sleep that the compaction task makes. The task sleeps repeatedly until the member's clock reaches a target
+/// time. If that clock runs slow, each sleep ends a little early. Without this minimum, the sleeps would get ever
+/// shorter and the target time would never be reached.
 const SLEEP_MIN: Duration = Duration::from_micros(1);
 
 /// Background task that compacts key history automatically, as set by `--auto-compaction-retention`.
@@ -71,7 +72,7 @@ impl AutoCompactor {
         self.node.view().state.meta().kv_revision
     }
 
-    /// Sleeps for `time`, measured on the member's own clock.
+    /// Sleeps until `time` has passed on the member's own clock.
     async fn wait(&self, time: Duration) {
         let end = self.clock.mono() + time;
         loop {
@@ -101,8 +102,8 @@ impl AutoCompactor {
 }
 
 impl Node {
-    /// Waits until this member has removed from its store the key versions that the compaction to `revision` made
-    /// obsolete.
+    /// Waits until the compaction to `revision` is physically complete on this member. It is complete once all key
+    /// versions that it made obsolete have been removed from the store.
     pub(crate) async fn await_compaction(&self, revision: i64) -> Result<(), NodeError> {
         loop {
             let (caller, done) = oneshot::channel();
@@ -116,7 +117,8 @@ impl Node {
     }
 }
 
-/// Failure of an automatic compaction. The compaction may still have been applied.
+/// Error from an automatic compaction. An error does not prove that the compaction had no effect, because its log entry
+/// may have been applied anyway.
 #[derive(Debug, thiserror::Error)]
 enum AutoCompactionError {
     #[error(transparent)]

@@ -7,42 +7,51 @@ use crate::planted::{Bug, planted};
 use std::collections::VecDeque;
 use std::time::Duration;
 
-/// Maximum interval between compactions with time-based retention.
+/// Maximum time between two automatic compactions when the retention is given as a period of time.
 const INTERVAL_MAX: Duration = Duration::from_secs(3600);
 
-/// Number of revision samples per compaction interval.
+/// Number of times that the current revision is sampled between two automatic compactions.
 const SAMPLES_PER_INTERVAL: u32 = 10;
 
-/// Interval between compactions with revision-based retention.
+/// Time between two automatic compactions when the retention is given as a number of revisions.
 const REVISION_MODE_INTERVAL: Duration = Duration::from_secs(300);
 
-/// Schedule of automatic compactions. The owner repeatedly records the revision with [`CompactionSchedule::record_revision`], sleeps for
-/// [`CompactionSchedule::sample_interval`], and then calls [`CompactionSchedule::due`].
+/// Decides when the next automatic compaction is due, and up to which revision it compacts.
+///
+/// The compaction task uses the schedule in a loop of three steps:
+///
+/// 1. It records the current revision with [`CompactionSchedule::record_revision`].
+/// 2. It sleeps for [`CompactionSchedule::sample_interval`].
+/// 3. It calls [`CompactionSchedule::due`] to find out whether a compaction is due.
 #[derive(Debug)]
 pub(super) struct CompactionSchedule {
     mode: CompactionScheduleMode,
-    /// Revision of the last compaction; 0 if there was none.
+    /// Revision up to which the last automatic compaction removed history, or 0 if there has been no compaction yet.
     compacted: i64,
 }
 
 #[derive(Debug)]
 enum CompactionScheduleMode {
-    /// Keeps every revision that was current within `retention`.
+    /// Retention by time. Compaction keeps every revision that was the current revision at some moment during the last
+    /// `retention` period.
     Time {
         retention: Duration,
-        /// Periodic samples of the current revision, oldest first. They cover the retention period.
+        /// Values that the current revision had in the past, sampled at regular intervals. The oldest sample comes
+        /// first. Together, the samples span the retention period.
         samples: VecDeque<i64>,
-        /// Time of the last compaction, or of the schedule's creation.
+        /// Time of the last compaction. Before the first compaction, it is the time at which the schedule was created.
         since: Duration,
-        /// Delay from `since` to the next compaction. For the first compaction, it is the whole retention period.
+        /// Time that must pass after `since` before the next compaction is due. Before the first compaction, this time
+        /// is the whole retention period.
         wait: Duration,
     },
-    /// Keeps this many revisions.
+    /// Retention by count. Compaction keeps this many of the most recent revisions.
     Count(i64),
 }
 
 impl CompactionSchedule {
-    /// Creates the schedule of a member that starts at `now`. Returns `None` if `retention` keeps everything.
+    /// Creates the compaction schedule for a member that starts at time `now`. Returns `None` if `retention` keeps all
+    /// history, because nothing is ever compacted then.
     pub(super) fn new(retention: Retention, now: Duration) -> Option<CompactionSchedule> {
         let mode = match retention {
             Retention::Everything => return None,
@@ -57,8 +66,8 @@ impl CompactionSchedule {
         Some(CompactionSchedule { mode, compacted: 0 })
     }
 
-    /// Returns the time between two samples of the current revision. It is also the retry delay after a failed
-    /// compaction.
+    /// Returns the interval at which the compaction task records the current revision. A failed compaction is also
+    /// retried after this interval.
     pub(super) fn sample_interval(&self) -> Duration {
         match &self.mode {
             CompactionScheduleMode::Time { retention, .. } => {
@@ -68,7 +77,8 @@ impl CompactionSchedule {
         }
     }
 
-    /// Records a sample of the current revision. Call it once per sample interval, before sleeping.
+    /// Records `revision` as a sample of the current revision. The compaction task must call this method once per
+    /// sampling interval, before it sleeps for that interval.
     pub(super) fn record_revision(&mut self, revision: i64) {
         let pause = self.sample_interval();
         if let CompactionScheduleMode::Time {
@@ -85,8 +95,8 @@ impl CompactionSchedule {
         }
     }
 
-    /// Returns the revision to compact to, if a compaction is due. The leader calls this once per sample interval, with
-    /// the current revision as `newest`.
+    /// Returns the revision to compact to, or `None` if no compaction is due. `newest` is the current revision. The
+    /// leader calls this method each time that the sampling interval has passed.
     pub(super) fn due(&mut self, now: Duration, newest: i64) -> Option<i64> {
         let revision = match &mut self.mode {
             CompactionScheduleMode::Time {
@@ -112,8 +122,8 @@ impl CompactionSchedule {
         (revision > 0 && revision != self.compacted).then_some(revision)
     }
 
-    /// Records that history below `revision` has been compacted, either by this member's automatic compaction or by any
-    /// other request.
+    /// Records that the key history below `revision` has been compacted. Call it when an automatic compaction has
+    /// succeeded, and also when another request had already compacted that history.
     pub(super) fn done(&mut self, now: Duration, revision: i64) {
         self.compacted = revision;
         if let CompactionScheduleMode::Time { since, .. } = &mut self.mode {
@@ -122,7 +132,7 @@ impl CompactionSchedule {
     }
 }
 
-/// Returns the interval between compactions for a time-based `retention`.
+/// Returns the time between two automatic compactions, for a member that keeps key history for the period `retention`.
 fn interval(retention: Duration) -> Duration {
     retention.min(INTERVAL_MAX)
 }
@@ -131,9 +141,11 @@ fn interval(retention: Duration) -> Duration {
 mod tests {
     use super::*;
 
-    /// Runs a compaction schedule for `minutes` minutes, and returns the minute and revision of each attempted
-    /// compaction. The three callbacks take the minute: `revision` returns the current revision, `leads` returns
-    /// whether the member is the leader, and `works` returns whether a compaction succeeds.
+    /// Runs a compaction schedule for `minutes` minutes. Returns the minute and the target revision of each compaction
+    /// that the schedule attempts.
+    ///
+    /// Three callbacks describe the situation in a given minute. `revision` returns the current revision. `leads`
+    /// returns whether the member is the leader. `works` returns whether a compaction succeeds.
     fn compactions(
         retention: Retention,
         minutes: u32,

@@ -9,58 +9,68 @@ use crate::state::{CompactionSweep, KvRevision, State, StoreWrite};
 use std::collections::BTreeSet;
 use tokio::sync::oneshot;
 
-/// Number of key versions that one step of background compaction examines or removes, which is about a millisecond of
-/// work. Simulations use a small value, so that even their small stores need several steps.
+/// Number of key versions that the background compaction examines or removes in one step. Such a step takes about a
+/// millisecond. Simulation builds use a much lower number, so that compacting their small stores still takes several
+/// steps.
 const STEP_ROWS: usize = if cfg!(simulated) { 8 } else { 500 };
 
-/// Number of compacted key versions that are removed from the store between two disk syncs. The store reuses pages only
-/// after a sync, but a sync takes longer the more has changed.
+/// Number of obsolete key versions that compaction removes from the store before it syncs the store to disk. The number
+/// is a trade-off. The store can reuse freed pages only after a sync, so syncs are needed. But the more changes have
+/// accumulated, the longer a sync takes.
 const ROWS_PER_SYNC: usize = if cfg!(simulated) { 24 } else { 10_000 };
 
-/// Removes the key versions that compactions have made obsolete, in bounded steps.
+/// Removes the key versions that a compaction has made obsolete. The work is split into small steps that run in the
+/// background.
 #[derive(Default)]
 pub(in crate::node) struct CompactionSweeper {
-    /// Highest compacted revision whose obsolete key versions have all been removed from the store.
+    /// Revision of the latest compaction that is physically complete. A compaction is complete once all key versions
+    /// that it made obsolete have been removed from the store.
     completed: i64,
     sweep: Option<CompactionSweep>,
     /// Key versions that have been removed from the in-memory key index, but not yet from the store.
     pending_removals: BTreeSet<KvRevision>,
     /// Number of key versions removed from the store since the last disk sync.
     unsynced: usize,
-    /// Number of store rows that applied log entries have written since the last compaction step.
+    /// Number of rows that were written to the store by applying log entries. The count restarts at each step of the
+    /// background compaction.
     written: usize,
-    /// Callers that wait until a compaction has physically removed its data, each with the compacted revision.
+    /// Callers that are waiting until a compaction has physically removed the old key versions from the store. Each
+    /// item holds the revision of that compaction and the channel that notifies the caller.
     waiters: Vec<(i64, oneshot::Sender<()>)>,
 }
 
-/// Result of one step of background compaction: the store changes that the event loop must carry out.
+/// Result of one step of the background compaction. It describes the changes that the event loop must write to the
+/// store.
 pub(in crate::node) struct CompactionSweepStep {
-    /// Number of key versions examined or removed.
+    /// Number of key versions that this compaction step examined or removed.
     pub(in crate::node) rows: usize,
-    /// Whether this step removes anything from the key index or the store. If so, the memory or disk space is freed
-    /// only once readers drop their older state snapshots.
+    /// Whether this compaction step removes anything from the in-memory key index or from the store. The memory and the
+    /// disk space of the removed data are not freed at once. They are freed when all readers have dropped the older
+    /// state snapshots that still contain the data.
     pub(in crate::node) frees: bool,
-    /// Deletions to write to the store.
+    /// Deletions of obsolete key versions, which the event loop must write to the store.
     pub(in crate::node) writes: Vec<StoreWrite>,
-    /// Whether the store must be synced after the deletions.
+    /// Whether the store must be synced to disk after the deletions of this compaction step have been written.
     pub(in crate::node) sync: bool,
 }
 
 impl CompactionSweeper {
-    /// Whether `state` has been compacted to a revision whose obsolete key versions are not all removed yet.
+    /// Whether a compaction is unfinished. That is the case if `state` has been compacted, but some of the key versions
+    /// that the compaction made obsolete have not been removed yet.
     pub(in crate::node) fn has_work(&self, state: &State) -> bool {
         state.meta().compact_revision > self.completed
     }
 
-    /// Records that applied log entries have written `rows` rows to the store. The next compaction step grows with this
-    /// number, so that the removal of old versions keeps up with a heavy write load.
+    /// Records that applying log entries has written `rows` rows to the store. The more rows were written, the more old
+    /// key versions the next compaction step removes. Compaction therefore keeps up with a heavy write load.
     pub(in crate::node) fn count_written(&mut self, state: &State, rows: usize) {
         if self.has_work(state) {
             self.written += rows;
         }
     }
 
-    /// Restarts the removal of compacted key versions after a raft snapshot has replaced the key index and the store.
+    /// Restarts the background removal of compacted key versions from the beginning. Call it after installing a raft
+    /// snapshot, because the snapshot replaces both the key index and the store.
     pub(in crate::node) fn reset(&mut self) {
         *self = CompactionSweeper {
             waiters: std::mem::take(&mut self.waiters),
@@ -68,8 +78,8 @@ impl CompactionSweeper {
         };
     }
 
-    /// Removes a bounded number of compacted key versions from the key index of `state`, and returns the deletions to
-    /// write to the store.
+    /// Performs one step of the background compaction. The step removes a limited number of obsolete key versions from
+    /// the in-memory key index of `state`. It returns the deletions that the caller must write to the store.
     pub(in crate::node) fn step(&mut self, state: &mut State) -> CompactionSweepStep {
         // A version costs one unit in the index and one in the store.
         let limit = STEP_ROWS + 2 * std::mem::take(&mut self.written);
@@ -100,13 +110,13 @@ impl CompactionSweeper {
         }
     }
 
-    /// Registers a caller that waits until the compaction to `revision` is complete.
+    /// Registers the channel `caller`, which is notified when the compaction to `revision` is complete.
     pub(in crate::node) fn add_waiter(&mut self, revision: i64, caller: oneshot::Sender<()>) {
         self.waiters.push((revision, caller));
     }
 
-    /// Notifies the callers whose compaction is complete. Call it only after the deletions of the latest step have been
-    /// written to the store.
+    /// Notifies each caller that waits for a compaction which is now complete. Compactions delete old key versions in
+    /// steps. Call this method only after the deletions of the latest step have been written to the store.
     pub(in crate::node) fn notify_waiters(&mut self) {
         let completed = self.completed;
         let is_due = |(revision, _): &mut (i64, _)| *revision <= completed;

@@ -23,10 +23,12 @@ pub struct CorruptionChecker {
     peer_tls: Option<ClientTls>,
 }
 
-/// State hashes (digests) that the members reported for one applied index during a corruption check.
+/// The responses that one corruption check has collected. Each response is a hash (digest) of one member's state. All
+/// hashes were computed at the same applied index.
 struct StateDigestReports {
     index: u64,
-    /// Digest of each member that responded, including this one, by id.
+    /// State hash (digest) of each member that responded, keyed by member id. The map includes the hash of the local
+    /// member.
     digests: BTreeMap<u64, u64>,
     /// Ids of the voters that count towards a quorum.
     voters: BTreeSet<u64>,
@@ -37,8 +39,10 @@ impl CorruptionChecker {
         CorruptionChecker { node, peer_tls }
     }
 
-    /// Runs the configured corruption checks for as long as the member runs. If the check at startup is enabled,
-    /// `verified` is set once that check passes. If the check fails, `verified` stays unset and the member stops.
+    /// Runs the configured corruption checks for as long as the member runs.
+    ///
+    /// If the check at startup is enabled, it runs first. When that check passes, `verified` is set to true. If it
+    /// fails, `verified` is not changed and the member stops.
     pub async fn run(self, verified: WatchedValueSetter<bool>) {
         let CorruptionCheckConfig { at_start, every } = self.node.config().comparisons;
         if at_start {
@@ -55,10 +59,12 @@ impl CorruptionChecker {
         }
     }
 
-    /// Runs one periodic corruption check, and raises the CORRUPT alarm for members whose state differs.
+    /// Runs one periodic corruption check, and raises the CORRUPT alarm for each member whose state differs from the
+    /// quorum's.
     ///
-    /// If missing responses make the check inconclusive, the alarm is postponed and true is returned. If the previous
-    /// check was inconclusive too (`was_inconclusive`), the alarm is raised anyway.
+    /// A check is inconclusive if the states differ but too few members responded to show which state is correct. After
+    /// the first inconclusive check, the method raises no alarm and returns true. If the previous check was
+    /// inconclusive too, the caller sets `was_inconclusive`, and the method raises the alarm anyway.
     async fn run_periodic_check(&self, was_inconclusive: bool) -> bool {
         let view = self.node.view();
         let Some(reports) = self.collect_digests(&view).await else {
@@ -90,8 +96,9 @@ impl CorruptionChecker {
         false
     }
 
-    /// Repeats the startup corruption check until a quorum has the same state as this member, and then returns true. If
-    /// too many voters have a different state for that to happen, stops the member and returns false.
+    /// Runs the corruption check at startup, and repeats it until the result is clear. Returns true once a quorum has
+    /// reported the same state as this member. If so many voters report a different state that no such quorum is
+    /// possible, the method stops the member and returns false.
     async fn run_startup_check(&self) -> bool {
         loop {
             let deadline = Instant::now() + self.node.config().request_timeout();
@@ -127,9 +134,11 @@ impl CorruptionChecker {
         }
     }
 
-    /// Asks all started members for their state hash at the applied index of `view`. Each member gets three election
-    /// timeouts to connect and reach that index. Returns `None` if this member no longer has its own hash for the
-    /// index.
+    /// Asks the other members for the hash of their state at the applied index of `view`. Members that were added to
+    /// the cluster but have never started are skipped.
+    ///
+    /// Each member has three election timeouts to accept the connection and to apply its log up to that index. Returns
+    /// `None` if the local member no longer has its own hash for that index.
     async fn collect_digests(&self, view: &ReadView) -> Option<StateDigestReports> {
         let (own, index) = (self.node.member_id(), view.applied_index());
         let started = |(_, member): &(u64, &MemberRecord)| !member.name.is_empty();
@@ -162,8 +171,8 @@ impl CorruptionChecker {
         })
     }
 
-    /// Asks the member at `addresses` for its state hash at log index `index`. Returns `None` if the request fails or
-    /// the member no longer has that hash.
+    /// Asks the peer at `addresses` for the hash that its state had at log index `index`. Returns `None` if the request
+    /// fails, or if the peer no longer has that hash.
     async fn request_digest(self, addresses: Vec<String>, index: u64) -> Option<u64> {
         let config = self.node.config();
         let mut request = tonic::Request::new(DigestRequest {
@@ -181,11 +190,12 @@ impl CorruptionChecker {
 /// Result of a corruption check for one member.
 #[derive(Debug, PartialEq, Eq)]
 enum CorruptionStatus {
-    /// A quorum has the same state as the member.
+    /// The checked member has the same state as a quorum of the voters.
     Consistent,
-    /// Too few voters responded to decide.
+    /// The result is unknown, because too few voters responded to show whether the member's state is corrupt.
     Unknown,
-    /// The member's state cannot match a quorum, because the voters with these ids have a different state.
+    /// The checked member has diverged from the cluster. So many voters have a different state that the member's state
+    /// cannot be the state of a quorum. The field holds the ids of those voters.
     Diverged(Vec<u64>),
 }
 
@@ -194,7 +204,7 @@ impl StateDigestReports {
         voters > self.voters.len() / 2
     }
 
-    /// Returns the number of voters that reported `digest`.
+    /// Returns the number of voters that reported `digest` as the hash of their state.
     fn votes(&self, digest: u64) -> usize {
         let reported = self.digests.iter();
         reported
@@ -202,7 +212,7 @@ impl StateDigestReports {
             .count()
     }
 
-    /// Returns the digest that a quorum reported, if there is one.
+    /// Returns the state hash (digest) that a quorum of the voters reported, or `None` if no hash has a quorum.
     fn quorum_digest(&self) -> Option<u64> {
         let mut all = self.digests.values().copied();
         all.find(|digest| self.is_majority(self.votes(*digest)))
@@ -213,16 +223,21 @@ impl StateDigestReports {
         all.collect::<BTreeSet<_>>().len() > 1
     }
 
-    /// Whether the corruption check is inconclusive: the reported state hashes differ, no hash has a quorum, and some
-    /// voters have not responded.
+    /// Whether the corruption check is inconclusive. That is the case if all of the following hold:
+    ///
+    /// - The members reported different state hashes.
+    /// - No single hash was reported by a quorum.
+    /// - Some voters have not responded.
     fn is_inconclusive(&self) -> bool {
         let mut voters = self.voters.iter();
         let is_silent = voters.any(|id| !self.digests.contains_key(id));
         self.differ() && self.quorum_digest().is_none() && is_silent
     }
 
-    /// Returns the ids of the members that may be corrupt, that is, whose state hash differs from the quorum's. If the
-    /// hashes differ and none has a quorum, returns every member that responded.
+    /// Returns the ids of the members that may be corrupt. These are the members whose state hash differs from the hash
+    /// that a quorum reported.
+    ///
+    /// If the hashes differ but no hash was reported by a quorum, every member that responded is returned.
     fn suspects(&self) -> Vec<u64> {
         let (differ, quorum_digest) = (self.differ(), self.quorum_digest());
         let is_suspect = |digest: u64| {
@@ -256,8 +271,9 @@ impl StateDigestReports {
 mod tests {
     use super::*;
 
-    /// Builds a test input in which members 1, 2 and so on report the state hashes in `digests`. A hash of 0 means that
-    /// the member did not respond. The first `voters` members are voters.
+    /// Builds the responses of a corruption check for a test. `digests[0]` is the state hash that member 1 reports,
+    /// `digests[1]` is the hash of member 2, and so on. A hash of 0 means that the member did not respond. The members
+    /// with the ids 1 to `voters` are voters.
     fn digest_reports(voters: u64, digests: &[u64]) -> StateDigestReports {
         let digests = (1..).zip(digests.iter().copied());
         StateDigestReports {

@@ -33,8 +33,9 @@ impl EventLoop {
 
     /// Defragments the store once and returns whether that succeeded.
     ///
-    /// The published read view (the state snapshot that serves reads) keeps its large values from being freed. This
-    /// function therefore publishes a new read view after each step that frees such values.
+    /// A read view is the immutable snapshot of the data from which reads are served. The store cannot free a large
+    /// value while the current read view still refers to it. This function therefore publishes a new read view after
+    /// each step that makes large values unnecessary.
     async fn defragment_once(&mut self) -> Result<bool, MemberError> {
         self.applier.sync_store().await?;
         self.publish(ApplyResults::republish()).await?;

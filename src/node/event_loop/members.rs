@@ -16,13 +16,14 @@ use raft::eraftpb::{ConfChangeType, ConfChangeV2, Entry, EntryType, Message, Mes
 use std::cmp::Reverse;
 use std::sync::atomic::Ordering;
 
-/// Fraction of the leader's log that a learner must have replicated before it can be promoted, in tenths (90 %, as in
-/// etcd).
+/// Share of the leader's log that a learner must have replicated before it can be promoted to a voter. The unit is
+/// tenths, so 9 means 90 %. etcd uses the same threshold.
 const LEARNER_READY_TENTHS: u64 = 9;
 
 impl EventLoop {
-    /// Appends a membership change to the leader's log. The change is not appended if another one is pending, or if it
-    /// is unsafe because members are unreachable or a learner lags.
+    /// Appends a membership change to the leader's log. The change is not appended if an earlier membership change is
+    /// still pending. It is also not appended if it is unsafe, either because some members are unreachable or because
+    /// the learner to be promoted is too far behind.
     pub(super) fn append_membership_change(&mut self, entry: &Bytes) -> ProposalAcceptance {
         let command = entry::decode(entry).expect("only decodable entries are proposed");
         let change = conf_change(&command.op).expect("the caller passes only membership changes");
@@ -59,11 +60,11 @@ impl EventLoop {
         }
     }
 
-    /// Passes the membership changes that the state machine has accepted on to raft.
+    /// Passes membership changes to raft after the state machine has accepted them.
     ///
-    /// This member's own removal is skipped, because a raft-rs leader must be in its own configuration. A removed
-    /// leader thus still counts towards the quorum until it stops. That is safe, because every quorum of the old
-    /// configuration overlaps every quorum of the new one.
+    /// The removal of this member itself is not passed to raft, because raft-rs requires a leader to be part of its own
+    /// configuration. A removed leader therefore still counts towards the quorum until it stops. This is safe, because
+    /// every quorum of the old configuration overlaps every quorum of the new configuration.
     pub(super) fn apply_conf_changes(
         &mut self,
         changes: &[ConfChangeV2],
@@ -81,9 +82,11 @@ impl EventLoop {
         Ok(())
     }
 
-    /// Publishes the applied index if this member is the leader and the only member of its cluster, and 0 otherwise.
-    /// Reads use this index to skip the ReadIndex request. Must run before the applied log entries become visible to
-    /// reads.
+    /// Publishes the index that lets linearizable reads skip the ReadIndex request in a single-member cluster. If this
+    /// member is the leader and the only member, the published value is its applied index. Otherwise the value is 0,
+    /// which means that reads need a ReadIndex request.
+    ///
+    /// Call this before newly applied log entries become visible to reads.
     pub(super) fn publish_sole_member_index(&self) {
         let (raft, state) = (&self.raft.raft, &self.applier.state);
         let meta = state.meta();
@@ -94,8 +97,10 @@ impl EventLoop {
         self.sole_index.store(index, Ordering::Release);
     }
 
-    /// Checks, in simulations, that raft's membership configuration equals the one that a restart would load, and
-    /// reports the result to the observer. Skipped for a removed member, which never restarts.
+    /// Compares the membership configuration that raft currently uses with the configuration that this member would
+    /// load after a restart. The result goes to the observer, so that a simulation can check that the two are equal.
+    /// The comparison is skipped on a member that has been removed from the cluster, because such a member never
+    /// restarts.
     pub(super) fn check_raft_membership(&self) {
         if self.applier.state.is_removed(self.raft.raft.id) {
             return;
@@ -109,8 +114,9 @@ impl EventLoop {
             .observe(ObservedEvent::Compared { index, equal });
     }
 
-    /// Returns the reason why a membership change is unsafe now, if there is one. Follows etcd's `mayAddMember`,
-    /// `mayRemoveMember` and `isLearnerReady` (`server/etcdserver/server.go`).
+    /// Checks whether the membership change `op` is safe at this moment. Returns the reason if it is unsafe, and `None`
+    /// otherwise. The rules follow etcd's `mayAddMember`, `mayRemoveMember` and `isLearnerReady`
+    /// (`server/etcdserver/server.go`).
     fn rejection_reason(&self, op: &Op) -> Option<ProposalRejection> {
         let Op::Member(op) = op else { return None };
         let is_unreachable = |id: u64| id != self.raft.raft.id && self.peers.is_silent(id);
@@ -134,8 +140,9 @@ impl EventLoop {
         is_unhealthy.then_some(ProposalRejection::Unhealthy)
     }
 
-    /// Returns the best voter to transfer leadership to, if this member is the leader. Prefers a responsive voter, and
-    /// then the one with the longest log.
+    /// Returns the voter that is best suited to take over leadership, or `None` if this member is not the leader or
+    /// there is no other voter. A voter that is responding is preferred over one that is not. Among equally responsive
+    /// voters, the one that has replicated the most log entries is chosen.
     pub(super) fn best_transferee(&self) -> Option<u64> {
         let raft = &self.raft.raft;
         if raft.state != StateRole::Leader {

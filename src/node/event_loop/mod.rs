@@ -60,40 +60,45 @@ pub(super) struct EventLoop {
     pub(super) metrics: Arc<MemberMetrics>,
     /// Whether the store is being defragmented.
     pub(super) is_defragmenting: WatchedValueSetter<bool>,
-    /// In a single-member cluster, the applied index that linearizable reads use instead of a ReadIndex. It is 0 in
-    /// other clusters.
+    /// This member's applied index if it is the leader and the sole member of its cluster, and 0 otherwise. If the
+    /// value is not 0, linearizable reads use it instead of sending a ReadIndex request.
     pub(super) sole_index: Arc<AtomicU64>,
-    /// Proposals that other members have forwarded. They are appended to the log once this iteration's events have been
-    /// handled.
+    /// Proposals that other members have forwarded to this member. They are appended to the log after the event loop
+    /// has handled all events of its current iteration.
     pub(super) forwarded: Vec<ForwardedProposal>,
-    /// Term in which this member is the leader, as last reported to the observer; `None` if it was not the leader.
+    /// Term in which this member is the leader, or `None` if it is not the leader. This is the value that was last
+    /// reported to the observer (the hook through which tests and the simulator watch the member).
     pub(super) leader_term: Option<u64>,
     /// Ticks since this member was removed from the cluster.
     pub(super) ticks_since_removal: u32,
-    /// Calls to raft and store maintenance that must wait until the current `Ready` is processed.
+    /// Work that must wait until the current `Ready` has been processed. It is of two kinds: calls into raft, and
+    /// maintenance of the store, such as defragmentation.
     pub(super) deferred: DeferredWork,
 }
 
-/// Work deferred until the current `Ready` is processed, because raft must not be called between `ready` and `advance`.
+/// Work that the event loop postpones until it has processed the current `Ready`. The work has to wait because raft
+/// must not be called between `ready` and `advance`.
 #[derive(Default)]
 pub(super) struct DeferredWork {
     /// Ids of the peers to which messages could not be sent.
     unreachable: BTreeSet<u64>,
     /// Ids of the peers to which a snapshot could not be sent.
     pub(super) snapshot_lost: BTreeSet<u64>,
-    /// Whether to retry the outstanding ReadIndex round, because the leader has changed or has become able to answer.
+    /// Whether the pending ReadIndex request must be sent again. This is set when the leader has changed, or when the
+    /// leader has just become able to answer ReadIndex requests.
     retry_read_index: bool,
-    /// Callers that wait for defragmentation.
+    /// Reply channels of the callers that have requested a defragmentation and are waiting for its result.
     defragment: Vec<oneshot::Sender<bool>>,
-    /// Index up to which the log is to be truncated.
+    /// Log index up to which old entries are to be removed from the raft log, or `None` if no truncation has been
+    /// requested.
     truncate_up_to: Option<u64>,
     /// Background removal of the key versions that compactions made obsolete.
     sweeper: CompactionSweeper,
 }
 
 impl EventLoop {
-    /// Runs until shutdown. Callers that still wait for a response then get an error saying that the member has
-    /// stopped.
+    /// Runs the event loop until the member shuts down. Any caller that is still waiting for a response at that point
+    /// gets an error saying that the member has stopped.
     ///
     /// # Errors
     /// Returns the fatal error that stopped the member.
@@ -130,7 +135,8 @@ impl EventLoop {
         }
     }
 
-    /// Waits for events. Does not block while raft or a compaction has work to do.
+    /// Waits for the next events and adds them to `events`. Does not wait if raft has work to do, or if old key
+    /// versions from a compaction still have to be removed.
     async fn wait(&mut self, events: &mut Vec<LoopEvent>) {
         let busy = self.raft.has_ready() || self.is_sweeping();
         tokio::select! {
@@ -448,8 +454,8 @@ impl EventLoop {
         }
     }
 
-    /// Returns any store failure that occurred while raft was reading the log. A separate check is needed because raft
-    /// cannot pass such failures on.
+    /// Returns an error if the store failed while raft was reading the log. The event loop has to check for this
+    /// itself, because raft cannot return such a failure to its caller.
     pub(super) fn check_log(&self) -> Result<(), MemberError> {
         self.raft
             .store()
@@ -457,8 +463,8 @@ impl EventLoop {
             .map_or(Ok(()), |failure| Err(failure.into()))
     }
 
-    /// Returns any store failure that a request handler hit while reading. The handler can fail only its own call, so
-    /// the event loop must stop the member before another call reads corrupt data.
+    /// Returns an error if a request handler has hit a store failure while reading. A handler can only fail its own
+    /// call. The event loop must therefore stop the member, before another call reads corrupt data.
     fn check_readers(&self) -> Result<(), MemberError> {
         let failure = self.applier.storage.take_failure();
         failure.map_or(Ok(()), |failure| Err(failure.into()))

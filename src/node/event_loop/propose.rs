@@ -30,8 +30,9 @@ impl EventLoop {
         }
     }
 
-    /// Appends this member's own proposals and those forwarded by peers to the log, as the leader of `term`. The
-    /// proposals are batched into as few raft messages as their size allows.
+    /// Appends the pending proposals to the log. This member must be the leader of `term`. The pending proposals
+    /// include this member's own and those that peers have forwarded. They are passed to raft in as few messages as the
+    /// size limit allows.
     fn append(&mut self, term: u64) {
         let mut batch = ProposalBatch::default();
         for proposal in self.proposals.send(term) {
@@ -117,7 +118,7 @@ impl EventLoop {
         }
     }
 
-    /// Reports to the proposer whether its entry was appended in `term`.
+    /// Tells the source of a proposal, `origin`, whether the proposal was appended to the log in `term`.
     fn report_append_result(
         &mut self,
         origin: ProposalOrigin,
@@ -147,10 +148,11 @@ struct ProposalBatch {
     bytes: usize,
 }
 
-/// Origin of a proposal, and thus the recipient of the result of appending it.
+/// The source of a proposal: a request on this member, or a peer. After trying to append the proposal to the log, the
+/// leader reports the result to that source.
 enum ProposalOrigin {
-    /// A request handled by this member, identified by its request id.
+    /// The proposal comes from a request that this member handles itself. The value is the request id.
     Local(u64),
-    /// A peer that forwarded the proposal and waits for the result.
+    /// The proposal was forwarded by a peer. The peer waits on this channel to learn whether the proposal was appended.
     Peer(oneshot::Sender<ProposalAcceptance>),
 }

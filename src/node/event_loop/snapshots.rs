@@ -84,7 +84,8 @@ impl EventLoop {
         others
     }
 
-    /// Reports the end of a snapshot transfer to raft, which then resumes replication to that member or retries.
+    /// Tells raft that the transfer of a snapshot to member `to` has ended. If the transfer was `complete`, raft
+    /// resumes normal replication to that member. Otherwise raft tries again.
     pub(super) fn snapshot_sent(&mut self, to: u64, id: u64, complete: bool) {
         if let Some(index) = self.raft.mut_store().offers().ended(to, id, complete) {
             self.observer

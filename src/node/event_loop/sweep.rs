@@ -12,7 +12,8 @@ impl EventLoop {
         self.deferred.sweeper.has_work(&self.applier.state)
     }
 
-    /// Removes the next batch of compacted key versions from the store, if any are left.
+    /// Removes the next batch of old key versions from the store. These are the versions that a compaction has made
+    /// obsolete. Does nothing if none are left.
     pub(super) async fn sweep(&mut self) -> Result<(), MemberError> {
         if self.is_sweeping() {
             let step = self.deferred.sweeper.step(&mut self.applier.state);

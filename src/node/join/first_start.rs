@@ -24,14 +24,16 @@ use tonic::server::Grpc;
 use tonic::{Request, Response, Status};
 use tonic_prost::ProstCodec;
 
-/// Interval between log messages that list the peers this member waits for.
+/// Interval at which this member logs the peers that it is still waiting for before its first start.
 const WAIT_LOG_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Path of the only peer RPC that a member without data answers.
+/// gRPC path of the `Members` RPC. This is the only RPC from peers that a member answers while it has no data and is
+/// waiting for its first start.
 const MEMBERS_RPC_PATH: &str = "/gatehousepb.Peer/Members";
 
-/// Polls the peers until enough of them confirm that this member has not run before. Calls `on_wait` with a status
-/// message whenever the set of awaited peers changes, and with an empty string when the wait is over.
+/// Polls the peers until enough of them confirm that this member has never run before. Whenever the set of peers that
+/// have not confirmed yet changes, `on_wait` is called with a status message. When the wait is over, `on_wait` is
+/// called with an empty string.
 ///
 /// # Errors
 /// Returns [`MemberError::CannotJoin`] if a peer reports that this member has run before.
@@ -93,8 +95,9 @@ pub async fn confirm_first_start(
     }
 }
 
-/// Whether a peer's member list shows that this member has run before. That is the case if the list has client URLs for
-/// this member, which a member publishes at startup.
+/// Returns whether the member list that a peer has sent, `answer`, shows that this member has run before. A member
+/// publishes its client URLs when it starts. This member has therefore run before if the list contains client URLs for
+/// it.
 fn has_run_before(answer: &MembersResponse, config: &Config) -> Result<bool, String> {
     if answer.cluster_id != config.cluster_id {
         return Err(cluster_mismatch_message(
@@ -107,8 +110,9 @@ fn has_run_before(answer: &MembersResponse, config: &Config) -> Result<bool, Str
     Ok(answer.members.iter().any(has_run))
 }
 
-/// Returns the router that serves the peer port while this member waits for its peers before its first start. The
-/// router answers the `Members` RPC with an empty list and rejects all other RPCs as unavailable.
+/// Returns the router that serves the peer port before this member's first start. During that time, the member is
+/// waiting for its peers to confirm that it has never run before. The router answers the `Members` RPC with an empty
+/// list, and rejects all other RPCs as unavailable.
 pub fn first_start_peer_router(cluster_id: u64) -> Router {
     let members = move |request: HttpRequest| async move {
         let empty = MembersResponse {

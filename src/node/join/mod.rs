@@ -52,8 +52,9 @@ pub(super) async fn fetch_ids(
     }
 }
 
-/// Whether the peers would be able to tell later that this member has run before. Their only sign of that is the client
-/// URLs that a member publishes at startup, so this requires peers and advertised client URLs.
+/// Returns whether, at a later start, the peers will be able to tell that this member has run before. The peers can
+/// tell this only from the client URLs that a member publishes when it starts. The result is therefore true only if the
+/// member has peers and advertises client URLs.
 pub(super) fn is_recognisable_by_peers(config: &Config) -> bool {
     config.members.len() > 1 && !config.advertise_client.is_empty()
 }
@@ -85,8 +86,9 @@ async fn fetch_members(
     Ok(answer.into_inner())
 }
 
-/// Returns the cluster id and this member's id from a peer's member list. This member is identified by its peer
-/// addresses, which `own` lists separated by commas.
+/// Finds the cluster id and this member's id in the member list that a peer has returned, and returns them in that
+/// order. This member is recognised in the list by its peer addresses. `own` holds those addresses, separated by
+/// commas.
 fn find_own_ids(response: &MembersResponse, own: &str) -> Result<(u64, u64), String> {
     let is_own = |member: &&rpc::Member| {
         let mut urls = member.peer_ur_ls.iter();

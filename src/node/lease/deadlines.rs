@@ -28,8 +28,9 @@ pub(in crate::node) struct ExpiredLease {
 }
 
 impl LeaseDeadlines {
-    /// Rebuilds the deadlines after a restart or a snapshot. The time of each lease's last renewal is unknown, so a
-    /// lease gets the remaining time of its last checkpoint, or else its full TTL.
+    /// Rebuilds the lease deadlines after a restart or after a snapshot has been installed. The member does not know
+    /// when each lease was last renewed. Each lease therefore gets the remaining time that its last checkpoint
+    /// recorded, or its full TTL if there is no checkpoint.
     pub(in crate::node) fn restore(
         now: Duration,
         leases: BTreeMap<i64, LeaseRecord>,
@@ -71,7 +72,7 @@ impl LeaseDeadlines {
         }
     }
 
-    /// Returns the expired leases, the longest overdue first.
+    /// Returns the leases that have expired by `now`, starting with the lease that expired first.
     pub(in crate::node) fn due(&self, now: Duration) -> impl Iterator<Item = ExpiredLease> {
         self.until(now).map(|(_, id)| ExpiredLease {
             id: *id,
@@ -85,8 +86,9 @@ impl LeaseDeadlines {
         Some(time.deadline.saturating_sub(now))
     }
 
-    /// Returns the id and remaining seconds of each lease that needs a checkpoint. A lease needs one if its remaining
-    /// time is at least `interval` less than the remaining time last recorded in the log.
+    /// Returns the id and the remaining seconds of each lease that needs a checkpoint. A checkpoint records the
+    /// remaining time of a lease in the log. A lease needs a new checkpoint once its remaining time has dropped by at
+    /// least `interval` from the value that was last recorded.
     pub(in crate::node) fn checkpoints(
         &self,
         now: Duration,
@@ -113,7 +115,8 @@ impl LeaseDeadlines {
     }
 }
 
-/// Returns the remaining time that the log records for a lease: its last checkpoint, or else its TTL.
+/// Returns the remaining time of a lease according to the log. This is the time recorded by the lease's last
+/// checkpoint, or the lease's full TTL if there is no checkpoint.
 fn recorded_remaining_time(record: &LeaseRecord) -> Duration {
     let seconds = if record.remaining_ttl > 0 {
         record.remaining_ttl

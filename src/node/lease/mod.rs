@@ -17,18 +17,19 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-/// Maximum number of lease expiries in flight. Further expiries wait for the next tick.
+/// Maximum number of lease expiry proposals that may be pending at the same time. If more leases have expired, they
+/// wait for the next tick.
 const EXPIRIES_MAX: usize = 1000;
 
 /// Interval between checkpoints of a lease's remaining TTL (etcd's `--experimental-lease-checkpoint-interval`). A
 /// restart extends a lease by at most this time.
 const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(300);
 
-/// Maximum number of leases in one checkpoint entry.
+/// Maximum number of leases whose remaining TTL is recorded in one log entry (a lease checkpoint).
 const CHECKPOINTS_MAX: usize = 1000;
 
-/// Lease deadlines on this member's clock, shared between the event loop, which updates them, and the request handlers,
-/// which read them.
+/// The lease deadlines, measured on this member's clock. The event loop updates them, and the request handlers read
+/// them.
 #[derive(Debug)]
 pub(in crate::node) struct SharedLeaseDeadlines {
     clock: Clock,
@@ -54,15 +55,17 @@ impl SharedLeaseDeadlines {
     }
 }
 
-/// Proposes lease expiries, lease checkpoints and the expiry of keys of the v2 API while this member is the leader.
+/// Expires leases while this member is the leader, by proposing log entries. It also proposes two related kinds of
+/// entries: checkpoints of the remaining TTL of leases, and the deletion of expired keys of etcd's v2 API.
 pub(in crate::node) struct LeaseExpirer {
     clock: Arc<SharedLeaseDeadlines>,
     proposer: InternalProposer,
-    /// Election timeout: the time that a client may need to find a new leader before it can renew.
+    /// The raft election timeout. It serves as an estimate of the time that a client needs to find a new leader before
+    /// the client can renew its lease.
     election_timeout: Duration,
     /// Term in which this member is the leader; `None` if it is not.
     leader_term: Option<u64>,
-    /// Pending expiry proposals, by lease id.
+    /// The proposals to expire a lease that have not been applied yet, by lease id.
     expiries: BTreeMap<i64, (ExpiredLease, InternalProposalHandle)>,
     checkpoint: Option<InternalProposalHandle>,
     /// Pending proposal to expire keys of the v2 API. Such keys have their own expiry times instead of leases.
@@ -88,8 +91,9 @@ impl LeaseExpirer {
         }
     }
 
-    /// Records the term in which this member is the leader, or `None` if it is not. A new leader expires no lease for
-    /// one election timeout, so that clients can find it and renew.
+    /// Records the term in which this member is the leader. `None` means that it is not the leader. After becoming the
+    /// leader, the member waits for one election timeout before it expires any lease. This gives clients time to find
+    /// the new leader and renew their leases.
     pub(in crate::node) fn set_leader_term(&mut self, term: Option<u64>) {
         if self.leader_term == term {
             return;
@@ -103,7 +107,8 @@ impl LeaseExpirer {
         }
     }
 
-    /// Updates the lease deadlines for the leases that newly applied log entries have granted, changed or deleted.
+    /// Updates the lease deadlines after log entries have been applied. `changes` lists each lease that those entries
+    /// granted, changed or deleted.
     pub(in crate::node) fn applied(&mut self, changes: Vec<(i64, Option<LeaseRecord>)>) {
         if changes.is_empty() {
             return;
@@ -115,13 +120,15 @@ impl LeaseExpirer {
         }
     }
 
-    /// Rebuilds the lease deadlines after an installed snapshot has replaced the state.
+    /// Rebuilds all lease deadlines from `state`. Called after a snapshot has been installed and has replaced the
+    /// previous state.
     pub(in crate::node) fn installed(&mut self, state: &State) {
         let now = self.clock.clock.mono();
         *self.clock.deadlines() = LeaseDeadlines::restore(now, state.leases());
     }
 
-    /// Returns the expiry and checkpoint proposals that are due.
+    /// Returns the proposals that are due now. They expire leases, or record the remaining TTL of leases in the log
+    /// (lease checkpoints).
     pub(in crate::node) fn tick(&mut self, state: &State) -> Vec<Proposal> {
         let now = self.clock.clock.mono();
         // After a process pause, skip one tick to first handle the renewals that arrived meanwhile.
@@ -136,8 +143,8 @@ impl LeaseExpirer {
         proposals
     }
 
-    /// Returns a proposal to delete the expired keys of the v2 API, if there are any. Their expiry times are wall-clock
-    /// times.
+    /// Returns a proposal to delete those keys of etcd's v2 API that have expired, or `None` if no key has expired. The
+    /// expiry time of a v2 key is a wall-clock time.
     fn expire_v2_keys(&mut self, state: &V2State) -> Option<Proposal> {
         let now = self.clock.clock.unix_nanos();
         if state.next_expiry().is_none_or(|end| end > now) {

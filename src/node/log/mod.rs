@@ -12,43 +12,51 @@ use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::ops::Range;
 
-/// Maximum number of entries cached in memory. A follower that lags further is served from the store.
+/// Maximum number of log entries that are cached in memory. If a follower needs older entries, they are read from the
+/// store.
 const TAIL_ENTRIES_MAX: usize = 4096;
 
 /// Maximum total size of the entries cached in memory, in bytes.
 const TAIL_BYTES_MAX: usize = 16 << 20;
 
-/// Maximum number of applied entries kept in the log for slightly lagging followers (etcd's
-/// `DefaultSnapshotCatchUpEntries`). The log also keeps no more than half of `--snapshot-count`.
+/// Maximum number of applied entries that remain in the log after a truncation, so that a slightly lagging follower can
+/// catch up without a snapshot. etcd calls this `DefaultSnapshotCatchUpEntries`. If half of `--snapshot-count` is lower
+/// than this number, only that many entries remain.
 const CATCH_UP_ENTRIES_MAX: u64 = 5_000;
 
-/// Lower bound of the log's size limit, in bytes. The actual limit is the larger of this value and the size of the
-/// key-value data divided by `SIZE_LIMIT_DIVISOR`. The limit grows with the data because a follower that needs
-/// truncated entries must receive all of that data as a snapshot.
+/// Smallest value that the size limit of the raft log can have, in bytes. The actual limit is the size of the key-value
+/// data divided by `SIZE_LIMIT_DIVISOR`, but never less than this value.
+///
+/// The limit grows with the data because truncating the log becomes more costly. A follower that needs a truncated
+/// entry must receive all key-value data as a snapshot.
 const SIZE_LIMIT_MIN_BYTES: u64 = 64 << 20;
 const SIZE_LIMIT_DIVISOR: u64 = 4;
 
-/// Maximum number of entries removed in one transaction, so that a sharply lowered `--snapshot-count` does not stall
-/// the member.
+/// Maximum number of log entries that are removed in one store transaction. Without this limit, a member could stall on
+/// one huge truncation after the operator has sharply lowered `--snapshot-count`.
 const TRUNCATED_ENTRIES_MAX: u64 = 10_000;
 
-/// The stored raft log, with an in-memory cache of the newest entries and of the index at which each term starts.
+/// The raft log as it is stored on disk. Two things are also cached in memory: the newest entries, and the index at
+/// which each term starts.
 pub(super) struct RaftLogStore {
     storage: Storage,
     hard_state: HardState,
     conf_state: ConfState,
     first_index: u64,
     last_index: u64,
-    /// The (first log index, term) pair of each term, in order, so that term lookups need no disk access. The first
-    /// pair includes the entry just before the start of the log.
+    /// One (first log index, term) pair for each term in the log, in ascending order. With these pairs, the term of an
+    /// entry can be looked up without reading the disk. The first pair also covers the entry just before the first
+    /// entry of the log.
     terms: Vec<(u64, u64)>,
     tail: LogTailCache,
     size: LogSize,
-    /// Number of applied entries after which the log is truncated.
+    /// Number of applied entries that may accumulate in the log before old entries are removed (`--snapshot-count`).
     snapshot_count: u64,
-    /// Applied entries up to this index are truncated even if `snapshot_count` has not been reached.
+    /// Log index up to which applied entries are removed at the next truncation. They are removed even if the log holds
+    /// fewer applied entries than `snapshot_count`, which normally triggers a truncation.
     truncate_up_to: u64,
-    /// Snapshots kept for sending to followers that need entries which have been truncated.
+    /// Snapshots that the leader holds in order to send them to followers. A follower needs a snapshot if the entries
+    /// that it lacks have already been removed from the log.
     offers: RefCell<SnapshotOffers>,
     failure: RefCell<Option<StorageError>>,
 }
@@ -76,19 +84,21 @@ impl RaftLogStore {
         }
     }
 
-    /// Takes the storage error that has occurred since the last call, if any. After an error, the caller must discard
-    /// everything that raft has produced since the last call.
+    /// Removes and returns the storage error that has occurred since the previous call of this function, if there is
+    /// one. If an error is returned, the caller must discard all output that raft has produced since that previous
+    /// call.
     pub(super) fn take_failure(&self) -> Option<StorageError> {
         self.failure.borrow_mut().take()
     }
 
-    /// Returns the term, vote and commit index from memory. A field that raft does not require to be durable may be
-    /// newer than its value on disk.
+    /// Returns the in-memory copy of raft's `HardState`: the term, the vote and the commit index. This copy can be
+    /// newer than the one on disk, but only in a field that raft does not require to be durable.
     pub(super) fn hard_state(&self) -> &HardState {
         &self.hard_state
     }
 
-    /// Updates the in-memory hard state. The caller is responsible for storing it.
+    /// Updates the copy of raft's `HardState` that is kept in memory. The caller is responsible for writing the new
+    /// value to disk.
     pub(super) fn set_hard_state(&mut self, hard_state: HardState) {
         self.hard_state = hard_state;
     }
@@ -110,8 +120,8 @@ impl RaftLogStore {
             .is_none_or(|first| first.index > self.last_index)
     }
 
-    /// Records entries that have been stored. If they overlap the log, they replace everything from their first index
-    /// on.
+    /// Records that `entries` have been written to the store. If the log already has an entry at the index of the first
+    /// new entry, that old entry and all later ones are replaced.
     pub(super) fn appended(&mut self, entries: Vec<Entry>) {
         let Some(first) = entries.first() else { return };
         assert!(
@@ -137,7 +147,7 @@ impl RaftLogStore {
         }
     }
 
-    /// Marks the applied entries up to `index` for truncation.
+    /// Requests that the applied entries up to `index` be removed at the next truncation of the log.
     pub(super) fn request_truncation(&mut self, index: u64) {
         self.truncate_up_to = index;
     }
@@ -145,9 +155,9 @@ impl RaftLogStore {
     /// Returns the index range of the log entries that can be truncated when the applied index is `applied`, and the
     /// term of the last entry in that range.
     ///
-    /// If `members_changed` is set, the range includes at least entry 1. Only the initial members know the state before
-    /// that entry, so a new member cannot replay the log from the start. Truncating entry 1 forces raft to send it a
-    /// snapshot instead.
+    /// If `members_changed` is true, the range includes at least entry 1. Removing that entry forces raft to send a
+    /// snapshot to a newly added member. A new member cannot replay the log from its start, because only the initial
+    /// members know the state that existed before entry 1.
     pub(super) fn truncatable(
         &self,
         applied: u64,
@@ -170,8 +180,9 @@ impl RaftLogStore {
         Some((self.first_index..first, term))
     }
 
-    /// Returns the next range of log entries to truncate, and the term of its last entry. The range is that of
-    /// [`RaftLogStore::truncatable`], cut to at most `limit` entries. Later calls return the rest.
+    /// Returns the index range of the next log entries to remove, and the term of the last entry in that range. The
+    /// range consists of the first entries that [`RaftLogStore::truncatable`] returns, at most `limit` of them. Later
+    /// calls return the remaining entries.
     pub(super) fn truncation_step(
         &mut self,
         applied: u64,
@@ -184,8 +195,9 @@ impl RaftLogStore {
         Some((removed.start..end, self.term_at(end - 1)?))
     }
 
-    /// Returns the first index that the log must keep in order to shrink to half of its size limit, or 0 if the log is
-    /// within the limit. Unapplied entries are always kept.
+    /// Returns the index at which the log should start in order to satisfy its size limit. If the log exceeds the
+    /// limit, the index is chosen so that the log shrinks to half of the limit. Entries that have not been applied yet
+    /// are always kept. If the log is within the limit, returns 0.
     fn first_index_within_size_limit(&self, applied: u64) -> u64 {
         let limit_bytes = SIZE_LIMIT_MIN_BYTES.max(self.storage.kv_bytes() / SIZE_LIMIT_DIVISOR);
         if self.size.bytes() <= limit_bytes {
@@ -194,9 +206,10 @@ impl RaftLogStore {
         self.size.first_within(limit_bytes / 2).min(applied + 1)
     }
 
-    /// Returns the first log index to keep in a truncation. This is `wanted`, or a lower index if that is needed to
-    /// remove at most `TRUNCATED_ENTRIES_MAX` entries, or to keep the entries that follow a snapshot still held for a
-    /// follower.
+    /// Returns the index of the first log entry that a truncation keeps. Normally this is `wanted`. The result is lower
+    /// in two cases:
+    /// - One truncation may remove at most `TRUNCATED_ENTRIES_MAX` entries.
+    /// - If the leader holds a snapshot for a follower, all entries after that snapshot must be kept.
     fn first_to_keep(&self, wanted: u64) -> u64 {
         let offered = self.offers.borrow().lowest_index().unwrap_or(u64::MAX);
         wanted
@@ -204,7 +217,8 @@ impl RaftLogStore {
             .min(offered.saturating_add(1))
     }
 
-    /// Records that the log has been truncated and starts at `first_index`, which is at most one past its last index.
+    /// Records that old entries have been removed from the log, so that the log now starts at `first_index`.
+    /// `first_index` must not be greater than the last log index plus one.
     pub(super) fn truncated(&mut self, first_index: u64) {
         assert!(
             first_index > self.first_index,
@@ -229,7 +243,7 @@ impl RaftLogStore {
         self.offers.get_mut()
     }
 
-    /// Records that `snapshot` has been installed and replaces all entries.
+    /// Records that `snapshot` has been installed. The snapshot replaces all entries in the log.
     pub(super) fn installed(&mut self, snapshot: &SnapshotMetadata) {
         self.first_index = snapshot.index + 1;
         self.last_index = snapshot.index;
@@ -239,7 +253,8 @@ impl RaftLogStore {
         self.conf_state = snapshot.get_conf_state().clone();
     }
 
-    /// Returns the term of an entry in the log or of the entry just before it; `None` for any other index.
+    /// Returns the term of the log entry at `index`. This works for every entry in the log, and also for the entry just
+    /// before the first one. Returns `None` for any other index.
     pub(super) fn term_at(&self, index: u64) -> Option<u64> {
         if index + 1 < self.first_index || index > self.last_index {
             return None;
@@ -334,8 +349,8 @@ impl raft::Storage for RaftLogStore {
     }
 }
 
-/// In-memory cache of the newest entries, contiguous up to the end of the log. Its count and size limits hold after
-/// every push.
+/// In-memory cache of the newest log entries. It holds consecutive entries and ends with the last entry of the log.
+/// After each insertion, old entries are evicted until the cache is within its limits on entry count and total size.
 #[derive(Default)]
 struct LogTailCache {
     entries: VecDeque<Entry>,

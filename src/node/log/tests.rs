@@ -98,7 +98,8 @@ fn conflicting_entries_replace_the_log_suffix() {
     );
 }
 
-/// Truncates the log as the event loop does after applying index `applied`, and returns the removed index range.
+/// Truncates the log in the same way as the event loop does once it has applied the entry at index `applied`. Returns
+/// the index range of the removed entries.
 fn truncate(log: &mut RaftLogStore, applied: u64) -> Option<Range<u64>> {
     let (removed, term) = log.truncatable(applied, false)?;
     let transaction = log.storage.begin(Durability::Deferred).unwrap();

@@ -6,14 +6,16 @@ use std::collections::BTreeSet;
 use std::error::Error as _;
 use tonic::Status;
 
-/// Maximum number of distinct failure reasons logged until the peer is connected again.
+/// Maximum number of different failure reasons that are logged for a peer during one outage. The count starts again
+/// once the peer is connected.
 const REASONS_MAX: usize = 8;
 
 #[derive(Default)]
 pub(super) struct PeerConnectionLog {
-    /// Failure reasons logged since the peer was last connected.
+    /// The failure reasons that have already been logged since this member was last connected to the peer.
     logged: BTreeSet<String>,
-    /// Whether the peer rejects this member's messages. While it does, successful connections are not logged.
+    /// Whether the peer is rejecting this member's messages. While this is true, a successful connection to the peer is
+    /// not logged.
     is_rejected: bool,
 }
 
@@ -25,7 +27,7 @@ impl PeerConnectionLog {
         }
     }
 
-    /// Logs the end of a stream, with the peer's error status if it sent one.
+    /// Logs that the stream to `peer` has ended. `end` is the error status that the peer sent, if it sent one.
     pub(super) fn ended(&mut self, peer: &str, end: Option<&Status>) {
         match end {
             Some(end) if end.message().starts_with(CLUSTER_ID_MISMATCH) => {

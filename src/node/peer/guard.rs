@@ -9,8 +9,8 @@ use raft::eraftpb::{Message, MessageType};
 /// Returns whether `message` is safe to pass to raft.
 ///
 /// # Errors
-/// Returns [`MemberError::LostEntries`] if the message shows that acknowledged entries are missing, and
-/// [`MemberError::Forked`] if it conflicts with a committed entry.
+/// Returns [`MemberError::LostEntries`] if the message shows that this member has lost log entries that it had
+/// acknowledged. Returns [`MemberError::Forked`] if the message conflicts with an entry that this member has committed.
 pub(in crate::node) fn admit(
     raft: &RawNode<RaftLogStore>,
     message: &Message,

@@ -6,21 +6,22 @@
 use raft::eraftpb::{Message, MessageType};
 use tonic::metadata::{MetadataMap, MetadataValue};
 
-/// gRPC metadata key that says whether a stream is on the main or the heartbeat connection. A sender that sets this key
-/// also accepts empty keepalive frames in the response stream.
+/// gRPC metadata key whose value says whether a stream uses the main connection or the heartbeat connection. By setting
+/// this key, the sender also declares that it accepts empty keepalive frames in the response stream.
 const LANE_METADATA_KEY: &str = "gatehouse-lane";
 
-/// Kind of connection to a peer (its lane): the main connection, or the separate one for heartbeats.
+/// Identifies one of the two connections to a peer: the main connection, or the separate connection for heartbeats.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum PeerConnectionKind {
-    /// Carries appends, votes, snapshots and forwarded proposals.
+    /// The main connection to a peer. It carries log appends, votes, snapshots and forwarded proposals.
     Main,
-    /// Carries heartbeats and ReadIndex messages.
+    /// The separate heartbeat connection to a peer. It carries heartbeats and ReadIndex messages.
     Heartbeat,
 }
 
 impl PeerConnectionKind {
-    /// Returns the connection (main or heartbeat) that carries `message` when both are up.
+    /// Returns which of the two connections to a peer carries `message` when both are open: the main connection or the
+    /// heartbeat connection.
     pub(super) fn of_message(message: &Message) -> PeerConnectionKind {
         match message.get_msg_type() {
             MessageType::MsgHeartbeat
@@ -31,8 +32,8 @@ impl PeerConnectionKind {
         }
     }
 
-    /// Returns the kind of connection (main or heartbeat) that a stream's metadata names. Returns `None` if the sender
-    /// runs an earlier release, which does not send this metadata.
+    /// Reads from the gRPC `metadata` of a stream whether the stream uses the main connection or the heartbeat
+    /// connection. Returns `None` if the sender runs an earlier release, which does not send this information.
     pub(super) fn of_stream(metadata: &MetadataMap) -> Option<PeerConnectionKind> {
         let is_heartbeat = metadata.get(LANE_METADATA_KEY)? == PeerConnectionKind::Heartbeat.name();
         Some(if is_heartbeat {
@@ -42,7 +43,8 @@ impl PeerConnectionKind {
         })
     }
 
-    /// Adds the kind of connection (main or heartbeat) to the metadata of the request that opens a stream.
+    /// Records in `metadata` whether this is the main connection or the heartbeat connection. `metadata` belongs to the
+    /// gRPC request that opens the stream to a peer.
     pub(super) fn announce(self, metadata: &mut MetadataMap) {
         metadata.insert(LANE_METADATA_KEY, MetadataValue::from_static(self.name()));
     }

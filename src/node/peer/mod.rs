@@ -42,11 +42,12 @@ use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
-/// Capacity of the send queue of one peer stream, in messages. It is twice the number of unacknowledged appends that
-/// raft allows.
+/// Maximum number of raft messages in the send queue of one connection to a peer. It is twice the number of
+/// unacknowledged append messages that raft allows per follower.
 const MAILBOX_MESSAGES_MAX: usize = 1024;
 
-/// Threshold for opening a separate heartbeat connection to a peer, in bytes sent to that peer within one raft tick.
+/// Number of bytes sent to one peer within one raft tick at which this member opens a separate heartbeat connection to
+/// that peer.
 const BULK_BYTES_PER_TICK: usize = 1 << 10;
 
 /// Outgoing connections to all peers.
@@ -72,7 +73,8 @@ struct PeerConnectionState {
     addresses: Vec<String>,
     metrics: Arc<PeerMetrics>,
     main: PeerOutbox,
-    /// Separate connection for heartbeats, opened once the main connection has carried bulk data.
+    /// A second connection to the peer, which keeps heartbeats from queueing behind log entries. It is opened only
+    /// after a large amount of data has been sent on the main connection.
     heartbeats: Option<PeerOutbox>,
     /// Bytes of log entries sent to the peer since the last tick.
     tick_bytes: usize,
@@ -89,8 +91,8 @@ struct PeerConnectionState {
 struct PeerOutbox {
     mailbox: mpsc::Sender<(Message, ObservedMessageId)>,
     channel: Channel,
-    /// Version that the peer reported when this connection opened, encoded as a number. It is [`NO_VERSION`] while the
-    /// peer is disconnected.
+    /// Gatehouse version that the peer reported when this connection was opened, encoded as a number. The value is
+    /// [`NO_VERSION`] while the peer is disconnected.
     version: Arc<AtomicU32>,
 }
 
@@ -150,7 +152,8 @@ impl PeerTransport {
             .store(version.number(), Ordering::Relaxed);
     }
 
-    /// Returns the lowest version among this member and `members`, or `None` if any of them is not connected.
+    /// Returns the lowest Gatehouse version that this member or any of `members` runs. Returns `None` if this member is
+    /// not connected to one of `members`, because that member's version is then unknown.
     pub(in crate::node) fn lowest_version(
         &self,
         members: impl Iterator<Item = u64>,
@@ -163,7 +166,8 @@ impl PeerTransport {
         versions.try_fold(self.version, |lowest, version| Some(lowest.min(version?)))
     }
 
-    /// Connects to a peer that is not in this member's member list yet, so that the peer's messages can be answered.
+    /// Connects to a peer that has sent a message but is not in this member's list of cluster members yet. The
+    /// connection is needed to answer that peer.
     pub(in crate::node) fn add_unknown_peer(&mut self, id: u64, url: &str) {
         if id != self.member_id
             && let Some(address) = address_in(url)
@@ -172,8 +176,8 @@ impl PeerTransport {
         }
     }
 
-    /// Starts the task that connects and sends to peer `id`, unless it is already running. The task ends when the peer
-    /// is removed from `links`.
+    /// Starts the task that connects to peer `id` and sends raft messages to it. Does nothing if that task is already
+    /// running. The task ends when the peer is removed from the map `links`.
     fn connect(&mut self, id: u64, addresses: Vec<String>) {
         if self.links.contains_key(&id) {
             return;
@@ -194,8 +198,8 @@ impl PeerTransport {
         self.links.insert(id, link);
     }
 
-    /// Counts bytes sent on the main connection to a peer, and opens the heartbeat connection once they reach
-    /// `BULK_BYTES_PER_TICK`.
+    /// Adds `bytes` to the amount of data that has been sent to peer `id` on the main connection during this tick. If
+    /// the amount reaches `BULK_BYTES_PER_TICK`, opens a separate heartbeat connection to that peer.
     fn count_bulk(&mut self, id: u64, bytes: usize) {
         let Some(link) = self.links.get_mut(&id) else {
             return;
@@ -261,7 +265,7 @@ impl PeerTransport {
         &self.clock
     }
 
-    /// Updates a peer's liveness and metrics for a message received from it.
+    /// Records that `message` has arrived from a peer. This marks the peer as alive and updates the peer's metrics.
     pub(in crate::node) fn record_received(&mut self, message: &Message) {
         let Some(link) = self.links.get_mut(&message.from) else {
             return;
@@ -280,7 +284,8 @@ impl PeerTransport {
         }
     }
 
-    /// Marks a peer whose connection has failed as unreachable until its next message arrives.
+    /// Marks peer `id` as unreachable, because the connection to it has failed. The peer counts as reachable again as
+    /// soon as a message from it arrives.
     pub(in crate::node) fn mark_unreachable(&mut self, id: u64) {
         if let Some(link) = self.links.get_mut(&id) {
             link.silent_ticks = u32::MAX;
@@ -289,7 +294,8 @@ impl PeerTransport {
         }
     }
 
-    /// Advances each peer's count of ticks without a received message, and resets its count of bytes sent in this tick.
+    /// Updates two counters for each peer on a raft tick. The number of ticks since the peer's last message goes up by
+    /// one. The number of bytes sent to the peer during the current tick is reset to zero.
     pub(in crate::node) fn tick(&mut self) {
         for link in self.links.values_mut() {
             link.silent_ticks = link.silent_ticks.saturating_add(1);
@@ -303,8 +309,8 @@ impl PeerTransport {
         link.is_none_or(|link| link.silent_ticks >= self.timeouts.election_ticks)
     }
 
-    /// Queues `messages` for sending. Returns the peers for which messages were dropped because their send queue was
-    /// full.
+    /// Queues `messages` for sending. If the send queue for a peer is full, the messages to that peer are dropped.
+    /// Returns the ids of the peers for which messages were dropped.
     pub(in crate::node) fn send(&mut self, messages: Vec<Message>) -> BTreeSet<u64> {
         let mut unreachable = BTreeSet::new();
         for mut message in messages {
@@ -393,9 +399,11 @@ impl PeerTransport {
             .for_each(PeerConnectionState::end_transfer);
     }
 
-    /// Forwards proposals to `leader`, which may append them only in `term`. The event loop receives a
-    /// [`LoopEvent::NotAppended`] for each proposal that was definitely not appended. In all other cases, including a
-    /// lost response, this member learns the outcome from the entries that it applies.
+    /// Forwards `proposals` to `leader`. The leader may append them to its log only if its current term is `term`.
+    ///
+    /// For each proposal that the leader has definitely not appended, the event loop receives a
+    /// [`LoopEvent::NotAppended`]. In all other cases no event is sent, even if the leader's response is lost. This
+    /// member then learns the outcome from the log entries that it applies.
     pub(in crate::node) fn forward(
         &mut self,
         leader: u64,
@@ -418,7 +426,8 @@ impl PeerTransport {
         }
     }
 
-    /// Forwards all `proposals` in a single RPC. One RPC per proposal would cost more than the writes themselves.
+    /// Forwards all `proposals` to the leader in a single RPC. With one RPC per proposal, the RPCs would cost more than
+    /// executing the proposed writes.
     fn forward_batch(&self, leader: u64, term: u64, proposals: Vec<OutgoingProposal>) {
         let Some(link) = self.links.get(&leader) else {
             return;
@@ -488,8 +497,9 @@ impl PeerTransport {
 }
 
 impl PeerConnectionState {
-    /// Returns the send queue for `message`: that of the heartbeat connection or that of the main connection. While the
-    /// heartbeat connection is down, all messages use the main connection.
+    /// Returns the send queue into which `message` must be put. The heartbeat connection and the main connection each
+    /// have their own queue. While the heartbeat connection is down, all messages go to the queue of the main
+    /// connection.
     fn mailbox(&self, message: &Message) -> &mpsc::Sender<(Message, ObservedMessageId)> {
         let is_usable = |outbox: &&PeerOutbox| {
             PeerConnectionKind::of_message(message) == PeerConnectionKind::Heartbeat

@@ -7,21 +7,25 @@
 
 use raft::eraftpb::{Message, MessageType};
 
-/// Minimum size of the entries in an append message, in bytes, for repeats of that message to be sent without entries.
-/// For a smaller append, resending the entries costs less than an extra round trip.
+/// Size from which a raft append message counts as large, measured in bytes of its log entries. If raft repeats a large
+/// append message before the follower has answered, the repeat is sent without its entries. A smaller message is
+/// repeated in full, because that costs less than an extra round trip.
 const LARGE_APPEND_BYTES_MIN: usize = 512;
 
-/// Tracks the last large append message that a follower has not answered yet, so that repeats of it can be sent without
+/// Keeps the entries of a large `MsgAppend` from being sent to a follower twice. It remembers the last large
+/// `MsgAppend` that the follower has not answered yet. If raft repeats that message, the repeat is sent without its
 /// entries.
 #[derive(Debug, Default)]
 pub(super) struct RepeatedAppendFilter {
-    /// Term and previous log index of the append message that the follower has not answered yet.
+    /// Identifies the large append message that the follower has not answered yet. The pair holds the message's term
+    /// and the log index just before its first entry.
     unanswered: Option<(u64, u64)>,
 }
 
 impl RepeatedAppendFilter {
-    /// Strips the log entries from the outgoing `message` if it repeats an append that the follower has not answered
-    /// yet.
+    /// Removes the log entries from the outgoing `message` if it is a repeat of a large `MsgAppend` that the follower
+    /// has not answered yet. The original message may still be in transit, so sending the entries again would waste
+    /// bandwidth.
     pub(super) fn filter(&mut self, message: &mut Message) {
         if message.get_msg_type() != MessageType::MsgAppend
             || entry_bytes(message) < LARGE_APPEND_BYTES_MIN
@@ -34,7 +38,8 @@ impl RepeatedAppendFilter {
         }
     }
 
-    /// Stops tracking the unanswered append message if `message`, received from the follower, is the response to it.
+    /// Handles a `message` received from the follower. If it is the response to the large append message that this
+    /// filter remembers as unanswered, the filter forgets that append message.
     pub(super) fn received(&mut self, message: &Message) {
         if message.get_msg_type() == MessageType::MsgAppendResponse {
             self.unanswered.take_if(|(_, index)| {

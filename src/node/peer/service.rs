@@ -29,9 +29,11 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::metadata::MetadataMap;
 use tonic::{Request, Response, Status, Streaming};
 
-/// Maximum size of an incoming frame (a batch of raft messages), in bytes. It fits the largest log entry that any
-/// member can accept, plus other entries, messages and headers. It does not depend on this member's own request size
-/// limit, because every member must accept every log entry.
+/// Maximum size of an incoming frame (a batch of raft messages), in bytes. The limit leaves room for the largest log
+/// entry that any member can accept, and in addition for other entries, messages and headers.
+///
+/// The limit does not depend on the request size limit that is configured on this member. Another member may have a
+/// higher limit, and every member must accept every log entry.
 const FRAME_BYTES_MAX: usize = REQUEST_BYTES_MAX + (4 << 20);
 
 /// Error message returned to a member that has been removed from the cluster. The removed member recognises its removal
@@ -42,7 +44,8 @@ pub(in crate::node) const SENDER_REMOVED_MESSAGE: &str =
 /// Prefix of the error message returned to a member of a different cluster.
 pub(in crate::node) const CLUSTER_ID_MISMATCH: &str = "cluster ID mismatch";
 
-/// Returns the error message that a member of cluster `want` sends to a member of cluster `got`.
+/// Returns the error message with which a member rejects a peer from another cluster. `want` is the id of the member's
+/// own cluster, and `got` is the cluster id that the peer sent.
 pub(in crate::node) fn cluster_mismatch_message(got: u64, want: u64) -> String {
     format!(
         "{CLUSTER_ID_MISMATCH}: got {got:x}, want {want:x}; to join a running cluster, start with \
@@ -50,7 +53,8 @@ pub(in crate::node) fn cluster_mismatch_message(got: u64, want: u64) -> String {
     )
 }
 
-/// Server side of the `Peer` protocol. Clones serve the same member.
+/// The gRPC service that handles requests from the other members of the cluster. All clones of it belong to the same
+/// member.
 #[derive(Clone)]
 pub struct PeerService {
     member: Arc<PeerServiceInner>,
@@ -256,8 +260,9 @@ impl PeerServiceInner {
         handshake::admit(handshake::version_of(metadata), cluster)
     }
 
-    /// Returns an error if the sender `id` is this member's own id or that of a removed member. An unknown sender is
-    /// allowed, because this member may not have applied the entry that added it yet.
+    /// Returns an error if `id`, the member id of a message's sender, is this member's own id or the id of a removed
+    /// member. An unknown id is allowed, because this member may not yet have applied the log entry that added the
+    /// sender.
     fn check_sender(&self, id: u64) -> Result<(), Status> {
         if id == self.member_id {
             return Err(Status::failed_precondition(
@@ -270,8 +275,8 @@ impl PeerServiceInner {
         Ok(())
     }
 
-    /// Passes a sender's URL to the event loop if the sender is not in this member's member list, so that its messages
-    /// can be answered.
+    /// Tells the event loop the `url` of the sender `id`, if that sender is not in this member's list of cluster
+    /// members. The event loop needs the URL to answer the sender's messages.
     fn report_unknown_peer(&self, id: u64, url: &str) {
         if !url.is_empty() && self.view.get().state.member(id).is_none() {
             let url = url.to_owned();
@@ -280,8 +285,9 @@ impl PeerServiceInner {
         }
     }
 
-    /// Sends empty frames as keepalives until the peer disconnects. The peer's HTTP/2 pings queue behind the data that
-    /// it is sending, so without these frames it would receive nothing during a long transfer.
+    /// Sends empty frames to the peer as keepalives, until the peer disconnects. Without these frames, the peer would
+    /// receive nothing while it sends a large amount of data. Its own HTTP/2 pings do not help, because they wait in
+    /// the queue behind that data.
     async fn send_keepalive_frames(&self, answer: &mpsc::Sender<Result<RaftFrame, Status>>) {
         while !answer.is_closed() {
             SingleTimerSleep::new(self.timeouts.keepalive_frame_interval()).await;
@@ -292,7 +298,8 @@ impl PeerServiceInner {
         std::future::pending().await
     }
 
-    /// Passes incoming frames to the event loop until the sender ends the stream.
+    /// Passes the raft messages that arrive on the stream `frames` to the event loop, until the peer ends the stream.
+    /// Each frame is a batch of raft messages.
     async fn receive(
         &self,
         frames: &mut Streaming<RaftFrame>,

@@ -23,29 +23,31 @@ use tokio::sync::mpsc::error::TryRecvError;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Status, Streaming};
 
-/// Maximum number of raft messages in one frame, which is one gRPC message on the peer stream. [`FRAME_BYTES_SOFT_MAX`]
-/// also limits a frame.
+/// Maximum number of raft messages in one frame. A frame is a batch of raft messages that is sent to a peer as one gRPC
+/// message. The size of a frame is limited separately, by [`FRAME_BYTES_SOFT_MAX`].
 const FRAME_MESSAGES_MAX: usize = 256;
 
-/// Soft limit on the size of a frame (a batch of raft messages), in bytes. No message is added once it is reached, but
-/// a single message may exceed it.
+/// Soft limit on the size of a frame (a batch of raft messages), in bytes. Once a frame has reached this size, no
+/// further message is added to it. A frame can still be larger, because a single message may exceed the limit.
 pub(super) const FRAME_BYTES_SOFT_MAX: usize = 1 << 20;
 
-/// Maximum number of frames (batches of raft messages) queued for the connection. The limit is small so that, on a slow
-/// connection, messages back up in the peer's send queue, whose overflow is detected.
+/// Maximum number of frames (batches of raft messages) that may wait to be written to the connection. The limit is
+/// small on purpose. On a slow connection, further messages then pile up in the send queue for the peer, and the member
+/// notices when that queue overflows.
 const FRAMES_WAITING_MAX: usize = 4;
 
 /// Minimum delay before a broken stream is reopened. With random jitter, the actual delay is up to twice as long.
 const REOPEN_PAUSE: Duration = Duration::from_millis(100);
 
-/// Placeholder version of a member that is not connected.
+/// Special value that is stored in place of a peer's version while that peer is not connected.
 pub(super) const NO_VERSION: u32 = u32::MAX;
 
-/// State of the task that sends on one peer connection.
+/// State of the task that sends raft messages to one peer over one connection.
 pub(super) struct PeerStream {
     pub(super) cluster_id: u64,
     pub(super) member_id: u64,
-    /// This member's peer URL, for a peer that does not know it yet.
+    /// This member's own peer URL. It is sent to the peer, so that the peer can answer even if it does not know this
+    /// member yet.
     pub(super) own_url: String,
     pub(super) peer_id: u64,
     pub(super) peer_name: String,
@@ -145,8 +147,11 @@ impl PeerStream {
         }
     }
 
-    /// Sends queued raft messages until the stream ends or the send queue is closed. Returns `Some(error)` if the
-    /// stream ended, where `error` is its error status, if any. Returns `None` if the send queue was closed.
+    /// Sends the queued raft messages to the peer, until the stream ends or the send queue is closed. The result says
+    /// which of these happened:
+    /// - `None`: the send queue was closed.
+    /// - `Some(None)`: the stream ended without an error.
+    /// - `Some(Some(status))`: the stream ended with the error `status`.
     async fn send_queued_messages(
         &mut self,
         frames: mpsc::Sender<RaftFrame>,
@@ -174,7 +179,8 @@ impl PeerStream {
         }
     }
 
-    /// Builds one frame (a batch of raft messages) from `first` and as many queued messages as the limits allow.
+    /// Builds one frame, which is a batch of raft messages. The frame starts with the message `first`. Further messages
+    /// are taken from the send queue until the queue is empty or the frame is full.
     fn frame(&mut self, (first, message_id): (Message, ObservedMessageId)) -> RaftFrame {
         self.stream.put(message_id);
         let mut messages = vec![encode(&first)];

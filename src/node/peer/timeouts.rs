@@ -7,21 +7,26 @@ use crate::planted::{Bug, planted};
 use crate::platform::{Channel, ChannelOptions, ClientTls, Keepalive, ServeOptions};
 use std::time::Duration;
 
-/// Keepalive settings for both ends of a peer connection. They apply to election timeouts of up to one second, and are
-/// scaled up for longer ones. Pings are needed because a network partition causes no error: without them, a connection
-/// takes seven seconds to recover from one.
+/// Keepalive settings for both ends of a connection between peers. These values are used if the election timeout is at
+/// most one second. For a longer election timeout, the values are scaled up.
+///
+/// Keepalive pings are needed because a network partition causes no error on the connection. Without pings, a
+/// connection takes seven seconds to recover from a partition.
 pub const PEER_KEEPALIVE: Keepalive = Keepalive {
     interval: Duration::from_millis(500),
     timeout: Duration::from_secs(1),
 };
 
-/// Lower bound of two peer timeouts: the one for connecting and the one for the first response on a new connection.
+/// Smallest value of two timeouts for peer connections. One is the timeout for establishing a connection. The other is
+/// the timeout for receiving the first response on a new connection.
 const TIMEOUT_MIN: Duration = Duration::from_secs(1);
 
-/// HTTP/2 flow-control window of one call, in bytes: enough for 160 MB/s at a round trip of 100 ms.
+/// Size of the HTTP/2 flow-control window for one call between peers, in bytes. It allows a throughput of 160 MB/s when
+/// the round-trip time is 100 ms.
 const WINDOW_BYTES: u32 = 16 << 20;
 
-/// Lower limit of [`PeerTimeouts::election_ticks`].
+/// Smallest value that [`PeerTimeouts::election_ticks`] can have. A shorter election timeout is raised to this number
+/// of raft ticks.
 const ELECTION_TICKS_MIN: u32 = 10;
 
 /// Timeouts of peer connections, derived from the election timeout.
@@ -31,10 +36,10 @@ pub(crate) struct PeerTimeouts {
     connect: Duration,
     /// Total time limit for connecting to a peer and receiving the first response on the new connection.
     pub(in crate::node) first_response: Duration,
-    /// The election timeout in ticks, raised to ten if it is lower.
+    /// The raft election timeout in ticks. If the configured timeout is shorter than ten ticks, this value is ten.
     pub(in crate::node) election_ticks: u32,
-    /// Whether any received byte keeps a connection alive, even if a ping acknowledgement is late. It is false only
-    /// under a planted bug.
+    /// Whether keepalive counts progress, that is, any received data, as proof that a connection is alive, even if the
+    /// acknowledgement of a ping is late. The value is always true, unless the simulator has switched on a planted bug.
     pub(in crate::node) counts_progress: bool,
     keepalive: Keepalive,
 }
@@ -60,13 +65,13 @@ impl PeerTimeouts {
         }
     }
 
-    /// Returns the interval at which the receiver of a stream sends empty keepalive frames. It is shorter than the
-    /// HTTP/2 ping interval, because these frames take the place of pings.
+    /// Returns the interval at which the member that receives a stream of raft messages sends empty frames back as
+    /// keepalives. These frames replace HTTP/2 pings, so the interval is shorter than the ping interval.
     pub(in crate::node) fn keepalive_frame_interval(self) -> Duration {
         self.keepalive.interval * 9 / 10
     }
 
-    /// Returns a channel to the member at `addresses`, which must not be empty.
+    /// Returns a gRPC channel to the peer that can be reached at `addresses`. The list of addresses must not be empty.
     pub(in crate::node) fn channel(
         self,
         addresses: Vec<String>,
@@ -79,7 +84,8 @@ impl PeerTimeouts {
         Channel::with_progress(addresses, options, self.counts_progress, tls)
     }
 
-    /// Returns the options of a peer listener, without TLS.
+    /// Returns the server options for a listener that accepts connections from peers. The returned options contain no
+    /// TLS configuration.
     pub(crate) fn serve_options(self) -> ServeOptions {
         let default = ServeOptions::default();
         ServeOptions {

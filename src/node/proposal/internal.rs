@@ -12,10 +12,11 @@ use tokio::sync::oneshot;
 use tokio::sync::oneshot::error::TryRecvError;
 use tokio::time::Instant;
 
-/// Creates the internal proposals of one member.
+/// Creates the proposals that a member makes on its own behalf, without a client request. An example is the expiry of a
+/// lease.
 pub(in crate::node) struct InternalProposer {
     request_ids: Arc<RequestIdGenerator>,
-    /// Timeout for the leader's response to a forwarded proposal.
+    /// Time to wait for the leader's response after a proposal has been forwarded to the leader.
     timeout: Duration,
 }
 
@@ -30,8 +31,9 @@ impl InternalProposer {
         }
     }
 
-    /// Creates an internal proposal for `op`. Returns a handle for polling its status, and the proposal to submit to
-    /// the event loop.
+    /// Creates a proposal for `op` that the member makes on its own behalf, without a client request. Returns two
+    /// values: a handle with which the caller can poll the proposal's status, and the proposal itself, which the caller
+    /// must submit to the event loop.
     pub(in crate::node) fn begin(&self, op: Op) -> (InternalProposalHandle, Proposal) {
         let request_id = self.request_ids.next();
         let entry = entry::encode(&Command {
@@ -59,19 +61,20 @@ impl InternalProposer {
     }
 }
 
-/// Handle to an internal proposal that has been submitted to the event loop. Once the handle is dropped, the proposal
-/// is not sent or resent.
+/// Handle to a proposal that the member has made on its own behalf and has submitted to the event loop. Dropping the
+/// handle abandons the proposal: from then on, the proposal is never sent to a leader, not even as a retry.
 pub(in crate::node) struct InternalProposalHandle {
     stage: Arc<ProposalSendState>,
     outcome: oneshot::Receiver<ProposalReply>,
 }
 
-/// Status of an internal proposal.
+/// Status of an internal proposal, which is a proposal that the member makes without a client request, such as a lease
+/// expiry.
 pub(in crate::node) enum InternalProposalStatus {
     Applied,
     /// The proposal may still be applied.
     Pending,
-    /// The event loop dropped the proposal, and its outcome will never be reported.
+    /// The event loop has dropped the proposal's reply channel, so the outcome of the proposal will never be reported.
     Lost,
 }
 

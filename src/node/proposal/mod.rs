@@ -40,22 +40,24 @@ pub struct ProposalOutcome {
     pub index: u64,
     /// The entry's term.
     pub term: u64,
-    /// Key-value revision after the entry.
+    /// Revision of the key-value store after this log entry has been applied.
     pub revision: i64,
     /// Response of the state machine, or the error with which the state machine rejected the entry.
     pub result: Result<ApplyResponse, ApplyError>,
 }
 
-/// Reply to a proposer: the outcome of the applied entry, or the reason why it was not appended.
+/// The reply that the caller of a proposal receives. It is the outcome of applying the proposal's log entry, or the
+/// reason why the proposal was not appended to the log.
 pub(in crate::node) type ProposalReply = Result<ProposalOutcome, ProposalRejection>;
 
-/// A proposal from a client call or from the member itself, as submitted to the event loop.
+/// A proposal in the form in which it is submitted to the event loop. It comes either from a client's call or from the
+/// member itself.
 pub(in crate::node) struct Proposal {
     pub(in crate::node) request_id: u64,
     pub(in crate::node) entry: Bytes,
     /// Whether the entry is a raft configuration change.
     pub(in crate::node) is_conf_change: bool,
-    /// Minimum cluster version that the entry requires.
+    /// Lowest cluster version at which this log entry may be appended to the log.
     pub(in crate::node) required_version: Version,
     /// Time at which the caller stops waiting.
     pub(in crate::node) deadline: Instant,
@@ -63,7 +65,7 @@ pub(in crate::node) struct Proposal {
     pub(in crate::node) answer: oneshot::Sender<ProposalReply>,
 }
 
-/// A proposal that is ready to be appended or forwarded to the leader.
+/// A proposal that is ready to be sent. A leader appends it to its own log, and a follower forwards it to the leader.
 pub(in crate::node) struct OutgoingProposal {
     pub(in crate::node) request_id: u64,
     pub(in crate::node) entry: Bytes,
@@ -74,12 +76,12 @@ pub(in crate::node) struct OutgoingProposal {
 
 struct WaitingProposal {
     proposal: Proposal,
-    /// Term in which the proposal was sent. It is `None` if the proposal is unsent, or if it was sent but can no longer
-    /// be applied.
+    /// Term in which the proposal was sent to a leader. It is `None` if the proposal has not been sent yet. It is reset
+    /// to `None` once it is certain that the copy that was sent will never be applied.
     sent_in: Option<u64>,
 }
 
-/// All unanswered proposals of this member.
+/// Tracks all proposals that this member has made and whose callers are still waiting for the outcome.
 #[derive(Default)]
 pub(in crate::node) struct ProposalTracker {
     waiting: BTreeMap<u64, WaitingProposal>,
@@ -138,7 +140,8 @@ impl ProposalTracker {
         }
     }
 
-    /// Fails a proposal that was not appended and reports the reason to its caller, without a retry.
+    /// Fails a proposal that the leader has refused to append to the log. The proposal's caller receives `rejection` as
+    /// the reason, and the proposal is not retried.
     pub(in crate::node) fn reject(&mut self, request_id: u64, rejection: ProposalRejection) {
         if let Some(waiting) = self.waiting.remove(&request_id) {
             // The caller may have timed out.
@@ -146,14 +149,15 @@ impl ProposalTracker {
         }
     }
 
-    /// Queues the proposals that the leader dropped for another attempt. Called after a leader change or after some
-    /// delay.
+    /// Queues proposals to be sent again after the leader has dropped them without appending them. Called on every tick
+    /// and when the leader changes. The leader also calls it after applying entries.
     pub(in crate::node) fn retry_dropped(&mut self) {
         self.unsent.extend(self.dropped.drain(..));
     }
 
-    /// Queues the pending proposals that were sent in terms before `term` for resending. Called when the first entry of
-    /// `term` is applied, because the copies sent earlier can no longer be applied from then on.
+    /// Queues for resending all pending proposals that were sent in a term before `term`. Called when this member
+    /// applies the first log entry of `term`. From that moment on, a proposal that was sent in an earlier term can no
+    /// longer be applied, so resending it cannot apply it twice.
     pub(in crate::node) fn term_began(&mut self, term: u64) {
         for (request_id, waiting) in &mut self.waiting {
             if waiting.sent_in.is_some_and(|sent_in| sent_in < term) {
@@ -164,8 +168,9 @@ impl ProposalTracker {
         }
     }
 
-    /// Fails every sent proposal after a snapshot has been installed. Their outcome is unknown: each entry may be
-    /// included in the snapshot, come after it, or be lost.
+    /// Fails all proposals that have already been sent to a leader. Called after this member has installed a snapshot,
+    /// which makes the outcome of those proposals unknown. The log entry of such a proposal may be included in the
+    /// snapshot, may follow the snapshot, or may have been lost.
     pub(in crate::node) fn fail_sent_after_snapshot(&mut self) {
         self.waiting.retain(|_, waiting| {
             if waiting.sent_in.is_some() {
@@ -175,12 +180,13 @@ impl ProposalTracker {
         });
     }
 
-    /// Whether this member proposed `request_id` and has not applied it yet.
+    /// Returns whether this member has proposed the request with id `request_id` and has not applied that request yet.
     pub(in crate::node) fn is_waiting(&self, request_id: u64) -> bool {
         self.waiting.contains_key(&request_id)
     }
 
-    /// Removes the applied proposal `request_id` and returns its reply channel, if it was waiting here.
+    /// Records that the proposal with id `request_id` has been applied, and stops tracking it. Returns the channel on
+    /// which its caller waits for the reply, or `None` if no caller on this member is waiting for that proposal.
     pub(in crate::node) fn applied(
         &mut self,
         request_id: u64,

@@ -10,8 +10,8 @@ use protobuf::Message as _;
 use raft::eraftpb::{Message, MessageType, SnapshotMetadata};
 use std::time::Duration;
 
-/// Number of ticks without a new part after which a partly received snapshot is discarded, unless its sender is the
-/// current leader.
+/// Number of ticks after which a partly received snapshot is discarded if no further part has arrived. A snapshot from
+/// the current leader is not discarded for this reason.
 const IDLE_TICKS_MAX: u32 = 100;
 
 /// State of the receiving member at the time a snapshot part arrives.
@@ -19,9 +19,9 @@ const IDLE_TICKS_MAX: u32 = 100;
 pub(in crate::node) struct SnapshotReceiverState {
     /// Current raft term.
     pub(in crate::node) term: u64,
-    /// Last applied index.
+    /// Index of the last log entry that the receiving member has applied.
     pub(in crate::node) applied: u64,
-    /// Whether raft is waiting for an earlier snapshot to be installed.
+    /// Whether raft has already accepted an earlier snapshot and is waiting for this member to install it.
     pub(in crate::node) installing: bool,
     /// Current time on the member's monotonic clock.
     pub(in crate::node) now: Duration,
@@ -30,7 +30,7 @@ pub(in crate::node) struct SnapshotReceiverState {
 /// Result of receiving one snapshot part.
 #[derive(Debug, PartialEq)]
 pub(in crate::node) struct SnapshotPartResult {
-    /// Response to the sender.
+    /// The response to send back to the member that sent the snapshot part.
     pub(in crate::node) progress: pb::SnapshotProgress,
     /// The `MsgSnapshot` to pass to raft. It is set once all parts have been received and stored.
     pub(in crate::node) complete: Option<Message>,
@@ -78,7 +78,7 @@ struct StagedSnapshot {
     message: Message,
     /// Number of the next expected part.
     next: u64,
-    /// Checksum of the parts so far.
+    /// Checksum of all snapshot parts that have been received so far.
     checksum: u64,
     idle_ticks: u32,
     /// Time at which the transfer of the snapshot began, on this member's monotonic clock.
@@ -93,7 +93,7 @@ pub(in crate::node) struct SnapshotInbox {
 }
 
 impl SnapshotInbox {
-    /// Creates an empty inbox.
+    /// Creates the inbox in which member `member_id` receives snapshots. It holds no snapshot at first.
     pub(in crate::node) fn new(member_id: u64) -> SnapshotInbox {
         SnapshotInbox {
             member_id,
@@ -193,7 +193,8 @@ impl SnapshotInbox {
         Ok(SnapshotPartResult::next(1))
     }
 
-    /// Decodes and validates the `MsgSnapshot` in part 0, which opens a snapshot transfer.
+    /// Decodes and validates the raft `MsgSnapshot` that `part` carries. `part` must be part 0, the first message of a
+    /// snapshot transfer.
     fn decode_message(&self, part: &pb::SnapshotPart) -> Option<Message> {
         let message = Message::parse_from_carllerche_bytes(&part.message).ok()?;
         let snapshot = message.get_snapshot();
@@ -221,8 +222,8 @@ impl SnapshotInbox {
         self.staged.as_ref().map(|staged| staged.began)
     }
 
-    /// Clears the inbox because the received snapshot is being installed. The install itself empties the store's
-    /// staging area.
+    /// Forgets the received snapshot, because it is now being installed. This function does not touch the store. The
+    /// installation itself removes the snapshot's parts from the store's staging area.
     pub(in crate::node) fn installed(&mut self) {
         self.staged = None;
     }
@@ -238,8 +239,9 @@ impl SnapshotInbox {
         }
     }
 
-    /// Resets the idle timer of the incoming snapshot if its sender is `leader`, so that the snapshot is not discarded.
-    /// A leader keeps sending until this member has caught up, however slow the transfer is.
+    /// Resets the idle timer of the incoming snapshot if that snapshot comes from `leader`, the current leader. This
+    /// keeps the snapshot from being discarded as idle. Keeping it is worthwhile, because a leader continues to send
+    /// until this member has caught up, however slow the transfer is.
     pub(in crate::node) fn keep_if_sent_by(&mut self, leader: u64) {
         if let Some(staged) = self
             .staged
@@ -250,8 +252,8 @@ impl SnapshotInbox {
         }
     }
 
-    /// Advances the idle timer by one tick. Discards the incoming snapshot if it has been idle for too long or is no
-    /// longer needed.
+    /// Adds one tick to the time for which the incoming snapshot has been idle. Discards that snapshot if it has been
+    /// idle for too long, or if this member has already applied the log up to the snapshot's index.
     ///
     /// # Errors
     /// Returns a [`StorageError`] if the staging area cannot be cleared.

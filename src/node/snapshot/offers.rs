@@ -11,18 +11,20 @@ use raft::eraftpb;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
-/// Number of election timeouts for which the leader keeps a snapshot that is not being sent. The time is limited
-/// because the snapshot keeps the store from freeing any data that has been overwritten since it was taken.
+/// Time for which the leader keeps a snapshot that is not being sent, measured in election timeouts. The time is
+/// limited because a snapshot uses disk space: while it exists, the store cannot free any data that was overwritten
+/// after the snapshot was taken.
 const IDLE_ELECTIONS_MAX: u32 = 10;
 
-/// A snapshot that the leader keeps for sending to followers (an offer), with the start positions of the parts read so
-/// far.
+/// A snapshot that the leader holds in order to send it to followers. The snapshot is sent in parts. This type also
+/// remembers the position in the store at which each part starts, for the parts that have been read so far.
 pub(in crate::node) struct SnapshotOffer {
-    /// Id of the snapshot, unique on this member across restarts.
+    /// Id of the snapshot. No other snapshot taken by this member has the same id, not even after a restart.
     pub(in crate::node) id: u64,
     snapshot: StoreSnapshot,
     part_bytes: usize,
-    /// Start position of each part reached so far, with the checksum of all parts before it.
+    /// One element for each snapshot part whose start is known so far. An element holds the position in the store at
+    /// which the part starts, and the checksum of all parts before that part.
     parts: Mutex<Vec<(SnapshotCursor, u64)>>,
 }
 
@@ -36,19 +38,20 @@ impl SnapshotOffer {
         }
     }
 
-    /// Returns the snapshot's applied index.
+    /// Returns the index of the last log entry that the snapshot includes.
     pub(in crate::node) fn index(&self) -> u64 {
         self.snapshot.index
     }
 
-    /// Whether `member` is in the snapshot's configuration. A member that was added later cannot use the snapshot.
+    /// Returns whether `member` is part of the membership configuration stored in the snapshot. A member that joined
+    /// the cluster after the snapshot was taken cannot use the snapshot.
     fn includes_member(&self, member: u64) -> bool {
         let members = &self.snapshot.conf_state;
         members.voters.contains(&member) || members.learners.contains(&member)
     }
 
-    /// Returns the snapshot in the form that raft handles: only the metadata, with the snapshot's id in place of the
-    /// data.
+    /// Returns the `Snapshot` value that stands for this snapshot inside raft. That value holds the real metadata, but
+    /// its `data` field holds only the id of this snapshot.
     fn announcement(&self) -> eraftpb::Snapshot {
         let mut announcement = eraftpb::Snapshot::default();
         let metadata = announcement.mut_metadata();
@@ -59,8 +62,11 @@ impl SnapshotOffer {
         announcement
     }
 
-    /// Reads part `number` of the snapshot, counted from 1. The part's sender and cluster id fields are left unset.
-    /// Returns `None` if the previous part has not been read yet or was the last.
+    /// Reads the part of the snapshot with the given `number`. Parts are numbered from 1. The fields for the sender and
+    /// for the cluster id are left unset in the returned part.
+    ///
+    /// Returns `None` if part `number - 1` has not been read yet, because the start of this part is then unknown. Also
+    /// returns `None` if `number` is beyond the last part.
     ///
     /// # Errors
     /// Returns a [`StorageError`] if the store cannot be read.
@@ -103,13 +109,13 @@ impl SnapshotOffer {
 
 struct FollowerSnapshotOffer {
     offer: Arc<SnapshotOffer>,
-    /// Whether a transfer is under way.
+    /// Whether the snapshot is currently being sent to the follower.
     sending: bool,
     idle_ticks: u32,
 }
 
-/// The snapshots that the leader currently keeps for sending (offers), by receiving member. Several receivers may share
-/// one snapshot.
+/// The snapshots that the leader currently holds in order to send them to followers. Each such snapshot is called an
+/// offer. The offers are indexed by the id of the receiving member, and several members may share the same snapshot.
 pub(in crate::node) struct SnapshotOffers {
     next_id: u64,
     part_bytes: usize,
@@ -117,8 +123,9 @@ pub(in crate::node) struct SnapshotOffers {
 }
 
 impl SnapshotOffers {
-    /// Creates an empty set of snapshots for followers. `boot_nonce` is the first snapshot id, and must be a random
-    /// number that differs for each start.
+    /// Creates an empty collection of snapshots for followers. `boot_nonce` becomes the id of the first snapshot. It
+    /// must be a random number that is different each time the member starts, so that snapshot ids do not repeat after
+    /// a restart.
     pub(in crate::node) fn new(boot_nonce: u64, part_bytes: usize) -> SnapshotOffers {
         SnapshotOffers {
             next_id: boot_nonce,
@@ -127,8 +134,9 @@ impl SnapshotOffers {
         }
     }
 
-    /// Returns the snapshot that raft should send to member `to`, as metadata without the data. Reuses a snapshot that
-    /// is already kept if the log still has all entries after it, and takes a new one otherwise.
+    /// Chooses the snapshot that raft should send to member `to`, and returns only its metadata, without the data. A
+    /// snapshot that the leader already holds is reused if the log still contains all entries after that snapshot.
+    /// Otherwise a new snapshot is taken.
     ///
     /// # Errors
     /// Returns a [`StorageError`] if a new snapshot cannot be taken.
@@ -160,15 +168,16 @@ impl SnapshotOffers {
         Ok(announcement)
     }
 
-    /// Returns the snapshot that `announce` chose for member `to`, and marks it as being sent.
+    /// Returns the snapshot that an earlier call of `announce` chose for member `to`, and records that the transfer of
+    /// this snapshot has started.
     pub(in crate::node) fn send(&mut self, to: u64) -> Option<Arc<SnapshotOffer>> {
         let held = self.held.get_mut(&to)?;
         held.sending = true;
         Some(Arc::clone(&held.offer))
     }
 
-    /// Records the end of the transfer of snapshot `id` to member `to`. Returns the snapshot's index if the transfer is
-    /// complete.
+    /// Records that the transfer of snapshot `id` to member `to` has ended. If the transfer was `complete`, returns the
+    /// log index of the snapshot. Otherwise returns `None`.
     pub(in crate::node) fn ended(&mut self, to: u64, id: u64, complete: bool) -> Option<u64> {
         let held = self.held.get_mut(&to).filter(|held| held.offer.id == id)?;
         held.sending = false;
@@ -180,13 +189,14 @@ impl SnapshotOffers {
         Some(index)
     }
 
-    /// Returns the lowest log index of any snapshot kept for a follower. The log must keep all entries after that
-    /// index.
+    /// Returns the log index of the oldest snapshot that the leader holds for a follower, or `None` if it holds no
+    /// snapshot. The log must keep all entries after the returned index.
     pub(in crate::node) fn lowest_index(&self) -> Option<u64> {
         self.held.values().map(|held| held.offer.index()).min()
     }
 
-    /// Advances the idle timers by one tick, and drops the snapshots that have not been in transfer for too long.
+    /// Adds one tick to the idle time of each snapshot that is not currently being sent. Drops the snapshots that have
+    /// been idle for too long.
     pub(in crate::node) fn tick(&mut self, election_ticks: u32) {
         self.held.retain(|_, held| {
             held.idle_ticks += 1;

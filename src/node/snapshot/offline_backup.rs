@@ -10,10 +10,11 @@ use crate::storage::{BackupStream, Durability, LoadedStore, Storage};
 /// Maximum total size of the log entries read in one batch, in bytes.
 const ENTRY_BATCH_BYTES_MAX: u64 = 16 << 20;
 
-/// Creates a backup from a copy of a stopped member's disk.
+/// Creates a backup from `copy`, which is a copy of the disk of a stopped member.
 ///
-/// The whole log is applied as if it were committed, because this member may hold an acknowledged write without knowing
-/// that it was committed. No member may be started from `copy` afterwards.
+/// All entries in the member's log are applied as if they were committed. The reason is that the log may hold a write
+/// that was acknowledged to a client, although this member never learnt that the write was committed. Afterwards,
+/// `copy` must not be used to start a member.
 ///
 /// # Errors
 /// Returns the errors that starting a member on this disk would return.

@@ -21,7 +21,8 @@ pub struct RestoredMemberConfig {
     pub secured: bool,
 }
 
-/// Restores `backup` onto an empty `disk`. After a failure, no member may be started from that disk.
+/// Restores `backup` onto `disk`, which must be empty. If the restore fails, the disk must not be used to start a
+/// member.
 ///
 /// # Errors
 /// Returns [`MemberError::Restore`] if the backup is invalid. Other errors come from the disk.

@@ -13,8 +13,8 @@ use bytes::Bytes;
 use prost::Message as _;
 use std::sync::Arc;
 
-/// Maximum number of consecutive responses in which the receiver requests a snapshot part out of sequence. Beyond it,
-/// the transfer fails.
+/// Maximum number of times in a row that the receiver of a snapshot may request a part other than the next one, for
+/// example the same part again. If the receiver does so more often, the transfer fails.
 const REPEATS_MAX: u32 = 8;
 
 /// Failure of a snapshot transfer.

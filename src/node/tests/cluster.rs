@@ -20,8 +20,8 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
 pub(super) const HEARTBEAT: Duration = Duration::from_millis(100);
-/// Number of applied entries after which the log is truncated. It is low enough that a briefly absent member needs a
-/// snapshot.
+/// Number of applied entries after which a test member truncates its log. The number is so low that a member needs a
+/// snapshot after even a short absence.
 pub(super) const SNAPSHOT_COUNT: u64 = 40;
 pub(super) const ELECTION: Duration = Duration::from_secs(1);
 
@@ -41,8 +41,8 @@ where
     crate::platform::simulate(seed, config, None, test)
 }
 
-/// Observer shared by all members. It asserts that they reach the same state at each index and apply each request only
-/// once.
+/// An observer that receives the events of all members of a test cluster. It asserts that all members have the same
+/// state at each log index, and that each request is applied only once.
 #[derive(Default)]
 pub(super) struct ConsistencyObserver(Mutex<AppliedHistory>);
 
@@ -55,7 +55,7 @@ struct AppliedHistory {
 }
 
 impl ConsistencyObserver {
-    /// Returns the number of snapshots installed so far.
+    /// Returns the number of raft snapshots that the members have installed so far.
     pub(super) fn installed(&self) -> u64 {
         self.0.lock().unwrap().installed
     }
@@ -111,13 +111,14 @@ impl Observer for ConsistencyObserver {
     }
 }
 
-/// Handles to a running test member, and the error with which it stopped, if any. They are reset when the member
-/// crashes.
+/// State of one run of a test member: the handles to the running member, and the error with which it stopped, if any.
+/// All fields are reset when the member crashes.
 #[derive(Default)]
 pub(super) struct MemberRunState {
     pub(super) node: Option<Node>,
     pub(super) compaction: Option<AutoCompactor>,
-    /// Whether the member has passed its startup corruption check and would serve clients.
+    /// Whether the member has passed the corruption check that runs at startup. A real server starts to serve clients
+    /// only after that check.
     pub(super) verified: Option<WatchedValue<bool>>,
     pub(super) failure: Option<MemberError>,
 }
@@ -156,7 +157,8 @@ impl NodeTestCluster {
         NodeTestCluster::start_with(size, seed, TOKEN_TTL, SNAPSHOT_COUNT)
     }
 
-    /// Starts a cluster whose tokens live for `token_ttl` and whose logs are truncated after `snapshot_count` entries.
+    /// Starts a cluster in which auth tokens have the lifetime `token_ttl`, and in which each member truncates its log
+    /// after `snapshot_count` entries.
     pub(super) fn start_with(
         size: u64,
         seed: u64,
@@ -184,8 +186,8 @@ impl NodeTestCluster {
         }
     }
 
-    /// Starts a cluster whose members advertise `version` and are configured to run alongside members of other
-    /// versions.
+    /// Starts a cluster in which every member advertises `version` as its Gatehouse version. The members are configured
+    /// to allow peers that run a different version.
     pub(super) fn start_at_version(version: Version, size: u64, seed: u64) -> NodeTestCluster {
         let cluster = NodeTestCluster::start(size, seed);
         cluster
@@ -194,7 +196,7 @@ impl NodeTestCluster {
         cluster
     }
 
-    /// Makes member `id` advertise `version` from its next boot on.
+    /// Makes member `id` report `version` as its Gatehouse version, starting with its next restart.
     pub(super) fn set_version(&self, id: u64, version: Version) {
         *self.member(id).version_config.lock().unwrap() = VersionConfig {
             version,
@@ -208,8 +210,9 @@ impl NodeTestCluster {
         tokio::spawn(compaction.unwrap().run(retention));
     }
 
-    /// Starts a new member that joins the running cluster, and returns its id, which is the next free one. The member
-    /// must already have been added to the cluster. It fetches the cluster id and its own id from its peers.
+    /// Starts a new member that joins the running cluster. The new member gets the next unused member id, which is
+    /// returned. The caller must already have added a member with that id to the cluster. At startup, the new member
+    /// fetches the cluster id and its own id from its peers.
     pub(super) fn join(&mut self, seed: u64) -> u64 {
         let id = self.members.len() as u64 + 1;
         let config = Config {
@@ -246,7 +249,7 @@ impl NodeTestCluster {
         }
     }
 
-    /// Waits until member `id` would serve clients.
+    /// Waits until member `id` has reached the point at which a real server would start to serve clients.
     pub(super) async fn wait_until_serving(&self, id: u64) {
         self.node(id).await;
         let verified = self.member(id).run_state.lock().unwrap().verified.clone();
@@ -290,7 +293,7 @@ impl NodeTestCluster {
         self.leader_among(&self.ids().collect::<Vec<_>>()).await
     }
 
-    /// Cuts the power of member `id`, which may lose its unsynced writes.
+    /// Cuts the power of member `id`. The member may lose the writes that it has not synced yet.
     pub(super) fn crash(&self, id: u64) {
         let member = self.member(id);
         member.disk.crash();

@@ -7,8 +7,8 @@ use tokio::time::{Instant, sleep};
 
 const MINUTE: Duration = Duration::from_secs(60);
 
-/// Writes `writes` values of `bytes` bytes every second for an hour of virtual time. Returns the store's size in bytes
-/// after ten minutes and at the end.
+/// Runs an hour of load in virtual time. In each second, `writes` values are written, each with a size of `bytes`
+/// bytes. Returns the size of the store in bytes at two points: after ten minutes, and at the end of the hour.
 fn store_sizes_under_load(retention: Retention, writes: u64, bytes: usize) -> (u64, u64) {
     simulate(150, 0.0, move || async move {
         let cluster = NodeTestCluster::start_with_config(1, 150, |config| Config {

@@ -10,7 +10,8 @@ use crate::state::{Alarm, ApplyError, Caller, MemberOp, Op};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-/// Starts three members with the given corruption check settings.
+/// Starts a cluster of three members. `at_start` enables the corruption check at startup, and `every` is the interval
+/// of the periodic corruption check.
 fn start(seed: u64, at_start: bool, every: Duration) -> NodeTestCluster {
     let comparisons = CorruptionCheckConfig { at_start, every };
     NodeTestCluster::start_with_config(3, seed, |config| Config {
@@ -19,7 +20,8 @@ fn start(seed: u64, at_start: bool, every: Duration) -> NodeTestCluster {
     })
 }
 
-/// Corrupts member `id` by restarting it with a planted bug that makes its auth revision differ from that of its peers.
+/// Corrupts the state of member `id`. The member is restarted with a planted bug (a known bug that tests can switch
+/// on), which makes its auth revision differ from that of its peers.
 async fn corrupt(cluster: &NodeTestCluster, id: u64) {
     cluster.observer.let_members_differ();
     cluster.crash(id);

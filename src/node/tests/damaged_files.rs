@@ -100,8 +100,8 @@ fn write(directory: &Path, files: &DataFiles) {
     }
 }
 
-/// Starts a member on `directory`, applies `ops` and stops the member. Returns the contents of its files just before
-/// the stop, which is what killing the process would leave.
+/// Starts a member on `directory`, applies `ops` and stops the member. Returns the contents of the member's files as
+/// they were just before the stop. These are the contents that would remain if the process were killed.
 async fn run(directory: &Path, ops: Vec<Op>) -> DataFiles {
     let (stop, stopped) = watch::channel(false);
     let (config, disk) = (config(), disk(directory));
@@ -138,8 +138,9 @@ fn put(key: String, value: usize) -> Op {
     })
 }
 
-/// Returns the operations for a test run: puts and, if `auth` is set, operations that create users, roles and tokens.
-/// Auth is enabled only after the users and roles exist, because the test proposes as an anonymous caller.
+/// Returns the operations that a test run proposes. They always include puts. If `auth` is set, they also create users,
+/// roles and tokens. The test proposes as an anonymous caller, so it must create the users and roles before it enables
+/// auth.
 fn ops(auth: bool) -> Vec<Op> {
     let mut ops: Vec<Op> = (0..40)
         .map(|at| put(format!("foo/{}", at % 15), at * 50))
@@ -225,7 +226,7 @@ fn block_on<T>(future: impl Future<Output = T>) -> T {
     output
 }
 
-/// Contents of a data directory at three points of a short run.
+/// Three copies of the files in a data directory, taken at different points of a short test run.
 struct DataDirStates {
     /// The files after the first half of the run and a clean shutdown.
     older: DataFiles,
@@ -267,8 +268,8 @@ const DAMAGE_KINDS: [&str; 12] = [
     "a deleted file",
 ];
 
-/// Damages one of `files` in a randomly chosen way. Returns the index of that kind of damage in `DAMAGE_KINDS`, and a
-/// description.
+/// Damages one of `files` in a randomly chosen way. Returns two values: the index of the chosen kind of damage in
+/// `DAMAGE_KINDS`, and a description of the damage.
 fn damage(files: &mut DataFiles, older: &DataFiles, rng: &mut SplitMix64) -> (usize, String) {
     let name = match rng.below(10) {
         0 => COMMITS,
@@ -337,8 +338,9 @@ struct DamageOutcomeCounts {
     served: u64,
 }
 
-/// Repeatedly damages a data directory and opens it. Sends a description of each damage to `progress` before trying it.
-/// Returns the counts of rejected and recovered directories for each kind of damage.
+/// Repeatedly damages a data directory and then tries to open it. Before each attempt, sends a description of the
+/// damage to `progress`. For each kind of damage, returns how often the directory was rejected and how often its data
+/// was recovered.
 fn fuzz(progress: &mpsc::Sender<String>) -> [DamageOutcomeCounts; DAMAGE_KINDS.len()] {
     let states = record_data_dir_states();
     let baselines = [&states.killed, &states.stopped].map(|files| {

@@ -22,7 +22,7 @@ async fn compact(node: &Node) {
     outcome.result.unwrap();
 }
 
-/// Writes and compacts large values, leaving a few keys and much free space in the store.
+/// Writes large values and then compacts them away. Afterwards the store holds only a few keys and has much free space.
 async fn fill(node: &Node) {
     for round in 0..5 {
         write(node, "long", &"x".repeat(LARGE_VALUE_BYTES))

@@ -55,7 +55,8 @@ fn publish_op(id: u64) -> Op {
     }))
 }
 
-/// Adds and starts one more member. If it joins as a `learner`, promotes it to a voter.
+/// Adds one more member to the cluster and starts it. If `learner` is true, the member joins as a learner and is then
+/// promoted to a voter. Otherwise it joins as a voter.
 async fn add_voter(cluster: &mut NodeTestCluster, seed: u64, learner: bool) {
     let id = cluster.members.len() as u64 + 1;
     let first = cluster.node(1).await;

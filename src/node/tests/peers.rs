@@ -20,8 +20,8 @@ use tonic::{Code, Request};
 
 const CLUSTER: u64 = 77;
 
-/// Starts a cluster and runs `test` on a separate simulated machine, with a client of the peer protocol that is
-/// connected to the leader.
+/// Starts a cluster and runs `test` on a separate simulated machine. `test` receives a gRPC client for the protocol
+/// between members. That client is connected to the leader.
 fn with_peer_client<F, Fut>(seed: u64, test: F)
 where
     F: FnOnce(NodeTestCluster, u64, PeerClient<Channel>) -> Fut + Send + 'static,

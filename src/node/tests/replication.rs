@@ -195,8 +195,9 @@ fn concurrent_read_index_requests_all_complete() {
     });
 }
 
-/// An isolated leader appends a proposal, which is overwritten after the other members elect a new leader. The proposal
-/// must then be resent and applied exactly once, which the cluster's observer checks.
+/// An isolated leader appends a proposal to its log. The other members elect a new leader, whose entries later
+/// overwrite that proposal. The old leader must then resend the proposal. The test cluster's observer checks that the
+/// proposal is applied exactly once.
 #[test]
 fn proposal_of_an_isolated_leader_is_resent_after_partition_heals() {
     simulate(8, 0.0, || async {
@@ -262,8 +263,8 @@ fn write_above_request_size_limit_is_rejected() {
     });
 }
 
-/// A restarted follower catches up on maximum-size log entries that together are too large for one gRPC message between
-/// peers.
+/// Checks that a restarted follower catches up when the log entries that it missed each have the maximum size.
+/// Together, these entries are too large for one gRPC message between peers.
 #[test]
 fn follower_catches_up_on_large_log_entries() {
     simulate(11, 0.0, || async {

@@ -4,8 +4,9 @@ use super::cluster::{NodeTestCluster, SNAPSHOT_COUNT, TIMEOUT, read, simulate, w
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-/// Points at which the test cuts the power, as counts of disk operations. The range extends beyond the number of
-/// operations needed to receive and install a snapshot.
+/// The moments at which the test cuts the power. Each value is the number of disk operations that may complete before
+/// the power cut. The range is longer than the number of operations that a member needs to receive and install a
+/// snapshot.
 const POWER_CUT_POINTS: std::ops::Range<u64> = 0..160;
 
 async fn write_many(cluster: &NodeTestCluster, through: u64, from: u64, count: u64) {

@@ -15,8 +15,8 @@ const WRITERS: u64 = 4;
 /// a fault.
 const SNAPSHOT_COUNT: u64 = 10;
 
-/// Random number generator. Each task has its own, so that an extra random value in one task does not affect the
-/// others.
+/// Random number generator for the stress test. Each task has a generator of its own, so that generating one more
+/// number in one task does not change the numbers that the other tasks get.
 struct SplitMix64Rng(u64);
 
 impl SplitMix64Rng {

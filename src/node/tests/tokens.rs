@@ -12,11 +12,12 @@ use tokio::time::{Instant, sleep};
 
 const TTL: Duration = Duration::from_secs(2);
 
-/// Extra time allowed for a token's expiry. It covers the delay from a tick until every member has applied the
-/// resulting log entry, once for the token's refresh and once for its expiry.
+/// Extra time that the tests allow before a token must have expired. A log entry that is proposed on a tick takes a
+/// while until every member has applied it. This value covers that delay twice: once for the entry that refreshes the
+/// token, and once for the entry that expires it.
 const PROPAGATION_DELAY: Duration = Duration::from_millis(400);
 
-/// Proposes `op` as the internal caller, which has every permission.
+/// Proposes `op` on behalf of the server itself (`Caller::INTERNAL`), which has every permission.
 async fn propose(node: &Node, op: Op) -> ProposalOutcome {
     let caller = Caller {
         identity: CallerIdentity::Internal,
@@ -61,7 +62,8 @@ async fn login(node: &Node, prefix: u8) -> TokenKey {
     }
 }
 
-/// A token that the test keeps alive by using it at intervals of 80 % of its TTL, on each running member in turn.
+/// An auth token that the test keeps alive by using it regularly. The time between two uses is 80 % of the token's TTL.
+/// The uses go to the running members in turn.
 struct ActiveToken<'a> {
     cluster: &'a NodeTestCluster,
     key: TokenKey,
@@ -70,8 +72,8 @@ struct ActiveToken<'a> {
 }
 
 impl ActiveToken<'_> {
-    /// Keeps using this token until the token `other` has expired on member `at`, and returns that time. Asserts
-    /// throughout that this token stays valid.
+    /// Keeps using this token until a second token, `other`, has expired on the member with id `at`. Returns the time
+    /// at which `other` expired. Asserts throughout that this token stays valid.
     async fn use_until_other_expires(&mut self, other: &TokenKey, at: u64) -> Instant {
         let start = Instant::now();
         loop {

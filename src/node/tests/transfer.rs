@@ -41,7 +41,8 @@ fn open(member_id: u64) -> (Storage, LoadedStore) {
     .unwrap()
 }
 
-/// Returns a store for the sending side, filled with users, a role, a key of the v2 API and ordinary keys.
+/// Returns the store from which the tests send a snapshot. It contains users, a role, one key of etcd's v2 API and
+/// several ordinary keys.
 fn populated_store() -> Storage {
     let (storage, loaded) = open(SENDER);
     let mut state = State::restore(loaded.image);
@@ -85,7 +86,8 @@ fn populated_store() -> Storage {
     storage
 }
 
-/// Returns part 0, which opens a snapshot transfer, and the sender's snapshot that it refers to.
+/// Prepares a snapshot transfer on the sending side. Returns part 0, which is the message that opens the transfer, and
+/// the snapshot that will be sent.
 fn announce(
     offers: &mut SnapshotOffers,
     storage: &Storage,

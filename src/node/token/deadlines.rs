@@ -10,32 +10,38 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-/// Number of (time, applied index) samples that the leader keeps per token lifetime. Sampling can delay a token's
-/// expiry by up to one lifetime divided by this number.
+/// Number of times per token lifetime that the leader records its applied index together with the current time. The
+/// leader decides from these samples which tokens have expired. A token can therefore expire late by up to one sampling
+/// interval, which is the lifetime divided by this number.
 const SAMPLES_PER_LIFETIME: u32 = 256;
 
-/// The leader's samples of its applied index over time, used to find expired tokens.
+/// Determines on the leader which auth tokens have expired. The leader regularly records its applied index together
+/// with the current time. From these samples it can tell how long ago the login or last refresh of a token was applied.
 #[derive(Debug)]
 pub(in crate::node) struct TokenDeadlines {
-    /// Time from applying a token's login or last refresh until the token expires.
+    /// Time after which an unused token expires. It is measured from the moment when the leader applied the log entry
+    /// of the token's login or last refresh.
     expiry_delay: Duration,
     /// Minimum time between two samples of the applied index.
     spacing: Duration,
-    /// Longest normal gap between two calls of `poll`. After a longer gap, the leader's process is assumed to have been
-    /// paused, and token refreshes may still be waiting to be processed.
+    /// Longest gap between two calls of `poll` that counts as normal. After a longer gap, the leader assumes that its
+    /// process was paused. Token refreshes that arrived during the pause may not have been processed yet, so that call
+    /// of `poll` expires no tokens.
     pause_threshold: Duration,
     /// Term in which this member is the leader; `None` if it is not.
     leader_term: Option<u64>,
-    /// Samples of (time, applied index), ascending in both.
+    /// Samples of this member's applied index, as (time, applied index) pairs. Both the times and the indices increase
+    /// from front to back.
     samples: VecDeque<(Duration, u64)>,
-    /// Log index up to which tokens have expired: a token is expired if its login or last refresh is at or before this
-    /// index. It is 0 if no token has expired.
+    /// Log index that separates expired tokens from valid ones. A token has expired if the log entry of its login, or
+    /// of its last refresh, is at or before this index. The value is 0 if no token has expired.
     expired_up_to_index: u64,
     last_poll: Duration,
 }
 
 impl TokenDeadlines {
-    /// Creates the deadlines for tokens with this `lifetime`, on a member that is not the leader.
+    /// Creates the expiry tracker for auth tokens that have the given `lifetime`. The tracker starts with the
+    /// assumption that this member is not the leader.
     pub(in crate::node) fn new(lifetime: Duration) -> TokenDeadlines {
         TokenDeadlines {
             expiry_delay: lifetime + lifetime / 4,
@@ -48,8 +54,8 @@ impl TokenDeadlines {
         }
     }
 
-    /// Records the term in which this member is the leader, or `None` if it is not. Returns true if the value has
-    /// changed, in which case every token's lifetime starts again.
+    /// Records the term in which this member is the leader. `None` means that it is not the leader. Returns true if
+    /// `term` differs from the value recorded before. In that case, every token gets its full lifetime again.
     pub(in crate::node) fn set_leader_term(&mut self, term: Option<u64>) -> bool {
         let changed = self.leader_term != term;
         if changed {
@@ -77,9 +83,11 @@ impl TokenDeadlines {
         self.samples.push_back((now, index));
     }
 
-    /// Returns the log index up to which tokens have expired: a token is expired if its login or last refresh is at or
-    /// before that index. Returns `None` if no token has expired, if this member is not the leader, or if its process
-    /// has just resumed from a pause.
+    /// Returns a log index that separates expired tokens from valid ones. A token has expired if the log entry of its
+    /// login, or of its last refresh, is at or before the returned index.
+    ///
+    /// Returns `None` in three cases: no token has expired, this member is not the leader, or the member's process has
+    /// just resumed after being paused.
     pub(in crate::node) fn poll(&mut self, now: Duration) -> Option<u64> {
         while let Some((when, index)) = self.samples.front().copied()
             && when + self.expiry_delay <= now
@@ -97,10 +105,12 @@ impl TokenDeadlines {
 mod tests {
     use super::*;
 
-    /// Token lifetime in the tests. Idle tokens expire after 1.25 lifetimes, which makes a round 10 s.
+    /// Token lifetime in these tests. An idle token expires after 1.25 lifetimes, so 8 s was chosen to give an expiry
+    /// after exactly 10 s.
     const LIFETIME: Duration = Duration::from_secs(8);
 
-    /// Polls every 100 ms up to `until_ms` and returns the last result.
+    /// Calls `poll` at steps of 100 ms until the time reaches `until_ms` milliseconds. Returns the result of the last
+    /// call.
     fn poll_until(deadlines: &mut TokenDeadlines, until_ms: u64) -> Option<u64> {
         let start = u64::try_from(deadlines.last_poll.as_millis()).unwrap();
         let mut due = None;

@@ -23,10 +23,11 @@ use crate::state::{Op, State, StoreWrite};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Maximum number of tokens in one expiry proposal. Further tokens wait for the next tick.
+/// Maximum number of auth tokens that one proposal expires. If more tokens have expired, they wait for the next tick.
 const TOKENS_PER_EXPIRY_MAX: usize = 1024;
 
-/// Proposes refreshes for the simple tokens used on this member and, on the leader, the expiry of idle tokens.
+/// Manages the lifetime of simple auth tokens. On every member, it proposes log entries that extend the lifetime of the
+/// tokens that clients have used on that member. On the leader, it also proposes log entries that expire idle tokens.
 pub(in crate::node) struct TokenLifetimeManager {
     clock: Clock,
     uses: Arc<RecentlyUsedTokens>,
@@ -35,7 +36,8 @@ pub(in crate::node) struct TokenLifetimeManager {
     deadlines: TokenDeadlines,
     report: Option<InternalProposalHandle>,
     expiry: Option<InternalProposalHandle>,
-    /// Queue of applied logins, used only by the planted bug `TokenKeeperLockCycle`.
+    /// Queue of the logins that this member has applied. It is used only when the simulator switches on the planted bug
+    /// `TokenKeeperLockCycle`.
     planted_login_queue: PlantedLoginQueue,
 }
 
@@ -58,23 +60,24 @@ impl TokenLifetimeManager {
         }
     }
 
-    /// Records the term in which this member is the leader, or `None` if it is not. A change cancels any expiry
-    /// proposal from the earlier term that has not been sent.
+    /// Records the term in which this member is the leader. `None` means that it is not the leader. If the value
+    /// changes, a token expiry proposal that was made in the earlier term and has not been sent yet is cancelled.
     pub(in crate::node) fn set_leader_term(&mut self, term: Option<u64>) {
         if self.deadlines.set_leader_term(term) {
             self.expiry = None;
         }
     }
 
-    /// Records that the applied index of `state` has been reached by now. The leader derives token expiry times from
-    /// these samples.
+    /// Records the applied index of `state` together with the current time. The leader uses these (time, index) samples
+    /// to determine when tokens expire.
     pub(in crate::node) fn applied(&mut self, state: &State) {
         let index = state.meta().applied_index;
         self.deadlines.applied(self.clock.mono(), index);
     }
 
-    /// Planted bug: queues the applied logins for the next tick, and waits while the queue is full. Only a tick empties
-    /// the queue, and ticks run in the same event loop, so a full queue deadlocks the loop.
+    /// Implements a planted bug (a known bug that the simulator can switch on). Adds the logins that were just applied
+    /// to a bounded queue, and waits while that queue is full. Only a tick empties the queue, but ticks run in the same
+    /// event loop as this function. A full queue therefore deadlocks the event loop.
     pub(in crate::node) async fn planted_wait_for_login_queue(
         &self,
         effects: &[AppliedEntryEffects],
@@ -88,8 +91,9 @@ impl TokenLifetimeManager {
         }
     }
 
-    /// Returns the token refresh and token expiry proposals that are due. The refresh comes first, so that a token that
-    /// was just used is refreshed before its expiry is applied.
+    /// Returns the proposals that are due now: at most one that refreshes recently used tokens, and at most one that
+    /// expires idle tokens. The refresh proposal comes first, so that a token that was just used is refreshed before
+    /// the expiry proposal is applied.
     pub(in crate::node) fn tick(
         &mut self,
         state: &State,

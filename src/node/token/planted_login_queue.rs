@@ -4,10 +4,12 @@
 
 use tokio::sync::Semaphore;
 
-/// Capacity of the queue: more logins than a member applies between two ticks, unless it is catching up.
+/// Capacity of the login queue, which only a planted bug uses. A member normally applies fewer logins than this between
+/// two ticks. The queue therefore fills up only while the member is catching up on the log.
 const PLANTED_QUEUE_CAPACITY: usize = 8;
 
-/// Planted bug: a bounded queue of applied logins that only the next tick drains.
+/// A bounded queue of the logins that this member has applied. Only the next tick of the event loop empties the queue.
+/// The queue is part of a planted bug (a known bug that the simulator can switch on), and is otherwise unused.
 pub(in crate::node) struct PlantedLoginQueue(Semaphore);
 
 impl PlantedLoginQueue {
@@ -15,7 +17,8 @@ impl PlantedLoginQueue {
         PlantedLoginQueue(Semaphore::new(PLANTED_QUEUE_CAPACITY))
     }
 
-    /// Adds `logins` logins to the queue, waiting while it is full.
+    /// Adds the given number of logins to the queue, and waits whenever the queue is full. The queue is used only by a
+    /// planted bug.
     pub(in crate::node) async fn put(&self, logins: usize) {
         for _ in 0..logins {
             if let Ok(permit) = self.0.acquire().await {
@@ -24,7 +27,8 @@ impl PlantedLoginQueue {
         }
     }
 
-    /// Removes all queued logins.
+    /// Empties the queue of logins. This queue is used only by a planted bug (a known bug that the simulator can switch
+    /// on).
     pub(in crate::node) fn drain(&self) {
         self.0
             .add_permits(PLANTED_QUEUE_CAPACITY - self.0.available_permits());

@@ -9,22 +9,28 @@ use crate::state::TokenKey;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
-/// Maximum number of tokens in one report (a log entry that refreshes tokens). A full report is 48 kB. At one report
-/// per 100 ms tick, a member can refresh ten thousand tokens per second.
+/// Maximum number of auth tokens that one log entry refreshes. Such an entry is called a report. A report with this
+/// many tokens has a size of 48 kB. A member proposes at most one report per tick of 100 ms, so it can refresh ten
+/// thousand tokens per second.
 const TOKENS_PER_REPORT_MAX: usize = 1024;
 
-/// Tracks which used tokens this member has already refreshed through a log entry (a report), and which still need one.
+/// Decides when this member reports that an auth token has been used. A report is a log entry that extends the lifetime
+/// of the tokens it lists. This type tracks which used tokens have already been reported, and which have not.
 #[derive(Debug)]
 pub(in crate::node) struct TokenUseReporter {
-    /// Time after a token's refresh during which further uses of that token need no new refresh.
+    /// Minimum time between two refreshes of the same token. If the token is used again within this time after a
+    /// refresh, no new refresh is proposed.
     refresh_interval: Duration,
     /// Time after which a token refresh proposal that has not been applied is repeated.
     retry_timeout: Duration,
-    /// Tokens that have been used and still need to be refreshed through the log.
+    /// Tokens that clients have used, but for which this member has not yet proposed a log entry that extends their
+    /// lifetime.
     unreported: BTreeSet<TokenKey>,
-    /// Time at which each token's last refresh was proposed. A token is removed once `refresh_interval` has passed.
+    /// For each token, the time at which this member last proposed to refresh it. A token is removed from this map once
+    /// `refresh_interval` has passed since that time.
     reported: BTreeMap<TokenKey, Duration>,
-    /// The contents of `reported` as (time, token) pairs, oldest first. May contain outdated pairs.
+    /// The entries of `reported` as (time, token) pairs, ordered from oldest to newest. The queue may also contain
+    /// outdated pairs that no longer match an entry of `reported`.
     order: VecDeque<(Duration, TokenKey)>,
     in_flight: Option<InFlightTokenRefresh>,
 }
@@ -36,7 +42,7 @@ struct InFlightTokenRefresh {
 }
 
 impl TokenUseReporter {
-    /// Creates a reporter for tokens with this `lifetime`.
+    /// Creates a reporter for auth tokens that expire after being unused for `lifetime`.
     pub(in crate::node) fn new(lifetime: Duration) -> TokenUseReporter {
         TokenUseReporter {
             refresh_interval: lifetime / 4,
@@ -69,8 +75,8 @@ impl TokenUseReporter {
         self.unreported.extend(uncovered);
     }
 
-    /// Returns the used tokens to refresh in the next log entry, omitting those that no longer exist. Returns `None` if
-    /// there are none or an earlier refresh is still in flight.
+    /// Returns the recently used tokens that the next log entry should refresh. Tokens for which `exists` returns false
+    /// are left out. Returns `None` if no token needs a refresh, or if the previous refresh proposal is still pending.
     pub(in crate::node) fn next(
         &mut self,
         now: Duration,
@@ -101,19 +107,19 @@ impl TokenUseReporter {
         Some(tokens)
     }
 
-    /// Whether the token refresh proposal in flight has been pending for so long that it counts as lost.
+    /// Returns whether the pending token refresh proposal has waited so long that it should be treated as lost.
     pub(in crate::node) fn is_overdue(&self, now: Duration) -> bool {
         let report = self.in_flight.as_ref();
         report.is_some_and(|report| report.sent + self.retry_timeout <= now)
     }
 
-    /// Records that the token refresh proposal in flight has been applied.
+    /// Records that the pending token refresh proposal has been applied.
     pub(in crate::node) fn arrived(&mut self) {
         self.in_flight = None;
     }
 
-    /// Records that the token refresh proposal in flight has an unknown outcome, so that its tokens are included in the
-    /// next one.
+    /// Records that the outcome of the pending token refresh proposal is unknown. The tokens that it listed will be
+    /// included in the next refresh proposal.
     pub(in crate::node) fn lost(&mut self) {
         for key in self.in_flight.take().into_iter().flat_map(|r| r.tokens) {
             self.reported.remove(&key);
@@ -135,7 +141,8 @@ mod tests {
         }
     }
 
-    /// Returns the login indices of the tokens that are due for a refresh at time `ms`, in milliseconds.
+    /// Returns the tokens that are due for a refresh at the time `ms`, which is given in milliseconds. Each token is
+    /// represented by the log index of its login.
     fn next(reports: &mut TokenUseReporter, ms: u64) -> Vec<u64> {
         let tokens = reports.next(Duration::from_millis(ms), |_| true);
         let tokens = tokens.into_iter().flatten();

@@ -5,8 +5,8 @@ use crate::state::TokenKey;
 use std::collections::BTreeSet;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-/// Set of the tokens used since the event loop last drained it. Only valid tokens are added, so the set is never much
-/// larger than the token table.
+/// The auth tokens that requests have used since the event loop last emptied this set. Only valid tokens are added, so
+/// the set is never much larger than the number of existing tokens.
 #[derive(Debug, Default)]
 pub(in crate::node) struct RecentlyUsedTokens(Mutex<BTreeSet<TokenKey>>);
 

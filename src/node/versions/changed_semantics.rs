@@ -3,7 +3,8 @@
 
 use crate::state::{Caller, CallerIdentity, DeleteRange, MemberOp, Op, Range, State, Txn, TxnOp};
 
-/// Whether members of every version apply `op` from `caller` identically in this state.
+/// Returns whether members of all versions would produce the same result if they applied `op` to `state` on behalf of
+/// `caller`.
 pub(super) fn applies_identically(state: &State, caller: &Caller, op: &Op) -> bool {
     if let Op::Member(MemberOp::Alarm(change)) = op {
         // Earlier builds accepted alarms only for existing members.

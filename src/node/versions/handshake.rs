@@ -5,28 +5,31 @@ use crate::state::Version;
 use tonic::Status;
 use tonic::metadata::{MetadataMap, MetadataValue};
 
-/// Metadata key for the sender's version.
+/// gRPC metadata key whose value is the Gatehouse version of the sending member.
 const MEMBER_VERSION_KEY: &str = "gatehouse-version";
 
-/// Metadata key for the cluster version, set in the error returned to a member that is too old.
+/// gRPC metadata key whose value is the cluster version. A member adds this key to the error with which it rejects a
+/// peer whose version is too old.
 const CLUSTER_VERSION_KEY: &str = "gatehouse-cluster-version";
 
-/// Adds the sender's `version` to `metadata`.
+/// Adds `version`, the Gatehouse version of this member, to the `metadata` of an outgoing gRPC message.
 pub(in crate::node) fn attach_version(version: Version, metadata: &mut MetadataMap) {
     if !emulates_earlier_build(version) {
         put(MEMBER_VERSION_KEY, version, metadata);
     }
 }
 
-/// Returns the sender's version from `metadata`, or the oldest version if it is absent.
+/// Returns the Gatehouse version that a peer has sent in the gRPC `metadata`. If the metadata contains no version,
+/// returns the oldest known version.
 pub(in crate::node) fn version_of(metadata: &MetadataMap) -> Version {
     get(MEMBER_VERSION_KEY, metadata).unwrap_or(Version::OLDEST)
 }
 
-/// Checks that a peer with version `other` is not older than the `cluster` version.
+/// Checks that the version of a peer, `other`, is not older than the cluster version, `cluster`.
 ///
 /// # Errors
-/// Returns the status to send to an older peer. It names both versions and carries the cluster version in its metadata.
+/// If the peer is older, returns the gRPC status to send to that peer. The message of the status names both versions,
+/// and its metadata carries the cluster version.
 pub(in crate::node) fn admit(other: Version, cluster: Version) -> Result<(), Status> {
     if other >= cluster {
         return Ok(());
@@ -39,8 +42,8 @@ pub(in crate::node) fn admit(other: Version, cluster: Version) -> Result<(), Sta
     Err(status)
 }
 
-/// Returns the cluster version from `status`, if `status` is a peer's error saying that this member's version `own` is
-/// too old.
+/// Checks whether `status` is the error with which a peer rejects this member because this member's version, `own`, is
+/// too old. If so, returns the cluster version that the error carries. Returns `None` for any other error.
 pub(in crate::node) fn cluster_version_in_error(own: Version, status: &Status) -> Option<Version> {
     let cluster = get(CLUSTER_VERSION_KEY, status.metadata())?;
     (!emulates_earlier_build(own)).then_some(cluster)

@@ -13,7 +13,8 @@ use crate::wire::entry::{self, EntryDecodeError};
 use crate::wire::entry_version;
 use bytes::Bytes;
 
-/// Returns the cluster version required before `entry`, the encoding of `command`, may be appended to the log.
+/// Returns the lowest cluster version at which `command` may be appended to the log. `entry` is the encoded form of
+/// `command`.
 pub(in crate::node) fn required_cluster_version(
     state: &State,
     command: &Command,
@@ -30,8 +31,9 @@ pub(in crate::node) fn required_cluster_version(
     }
 }
 
-/// Returns the cluster version required for a log `entry` that the member itself proposes. Only decoding matters here,
-/// because all versions that can decode such an entry apply it identically.
+/// Returns the lowest cluster version at which `entry` may be appended to the log, for an entry that the member
+/// proposes without a client request. The result depends only on which versions can decode the entry. No further check
+/// is needed, because every version that can decode such an entry also applies it in the same way.
 pub(in crate::node) fn required_version_for_internal(state: &State, entry: &Bytes) -> Version {
     match state.version() >= Version::CURRENT {
         true => Version::OLDEST,
@@ -39,23 +41,26 @@ pub(in crate::node) fn required_version_for_internal(state: &State, entry: &Byte
     }
 }
 
-/// Whether an entry that requires version `needed` must be rejected because the cluster version in `state` is lower.
+/// Returns whether a log entry must be rejected because the cluster version is too low for it. `needed` is the lowest
+/// cluster version that the entry requires, and `state` holds the current cluster version.
 pub(in crate::node) fn needs_newer_cluster(needed: Version, state: &State) -> bool {
     needed > state.version() && !planted(Bug::NewerEntryTooEarly)
 }
 
-/// Whether a member with this `version` emulates an early build of the server, which happens only in simulations. Such
-/// a member sends no version to its peers, and decodes only the entries that the early build could decode. Outside
-/// simulations, a member that advertises an old version still decodes everything.
+/// Returns whether a member with this `version` emulates an early release of the server. This happens only in
+/// simulations. Such a member does not send its version to its peers, and it can decode only the log entries that the
+/// early release could decode.
+///
+/// Outside simulations, a member can decode all entries, even if it advertises an old version.
 fn emulates_earlier_build(version: Version) -> bool {
     cfg!(simulated) && version == Version::OLDEST
 }
 
-/// Checks that a member of `version` can decode `command`. The check can fail only in simulations, where a member may
-/// emulate an early build.
+/// Checks that a member with the given `version` can decode `command`. The check can fail only in simulations, where a
+/// member may emulate an early release of the server.
 ///
 /// # Errors
-/// Returns the error that the emulated build returned for an unknown log entry.
+/// Returns the same error that the emulated release returned for a log entry that it did not know.
 pub(in crate::node) fn check_readable(
     version: Version,
     command: &Command,

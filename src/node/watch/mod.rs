@@ -25,7 +25,7 @@ use tokio::sync::Notify;
 pub(super) struct AppliedEntryEffects {
     /// The writes that applying the log entry produced.
     pub(super) writes: Vec<StoreWrite>,
-    /// The state after the log entry, if that entry changed the auth state; `None` otherwise.
+    /// The member's state after this log entry was applied. It is set only if the entry changed the auth state.
     pub(super) auth: Option<State>,
 }
 
@@ -33,7 +33,7 @@ pub(super) struct AppliedEntryEffects {
 pub(crate) struct WatchStats {
     pub(crate) streams: usize,
     pub(crate) watches: usize,
-    /// Number of watches that have fallen behind and read from the store.
+    /// Number of watches that have fallen behind and are therefore reading their events from the store.
     pub(crate) slow: usize,
     /// Number of changes queued for all watches.
     pub(crate) pending: usize,
@@ -41,20 +41,22 @@ pub(crate) struct WatchStats {
 
 /// All open watches of a member.
 pub struct OpenWatches {
-    /// Whether auth changes cancel watches that lose their permission (`--watch-auth`).
+    /// Whether a watch is cancelled when an auth change takes away its caller's permission to read the watched keys
+    /// (`--watch-auth`).
     cancels_on_permission_loss: bool,
     registry: Mutex<WatchRegistry>,
 }
 
 struct WatchRegistry {
-    /// Newest read view (state snapshot). All key changes up to it have been queued for the watches.
+    /// The newest read view, which is an immutable snapshot of the member's state and data. All key changes that the
+    /// read view includes have already been queued for the watches.
     view: Arc<ReadView>,
-    /// Next id for a stream or a watch. Ids are never reused.
+    /// The id that the next watch stream or watch will get. Ids are never reused.
     next_id: u64,
     watches: BTreeMap<u64, RegisteredWatch>,
     /// Ids of single-key watches, by key.
     by_key: BTreeMap<Bytes, BTreeSet<u64>>,
-    /// Ids of range watches.
+    /// Ids of the watches that cover a range of keys rather than a single key.
     range_watches: BTreeSet<u64>,
     streams: BTreeMap<u64, RegisteredWatchStream>,
 }
@@ -70,18 +72,19 @@ struct RegisteredWatchStream {
     signals: Arc<WatchStreamSignals>,
     /// Ids of the stream's open watches.
     watches: BTreeSet<u64>,
-    /// Ids of the stream's watches that have an update to fetch.
+    /// Ids of those watches of this stream that have an update which the stream has not fetched yet.
     ready: BTreeSet<u64>,
-    /// Whether every auth change wakes the stream's task, even if none of its watches has an update.
+    /// Whether the task that serves this watch stream is woken after every change to the auth state, even if none of
+    /// the stream's watches has an update.
     wakes_on_auth_change: bool,
 }
 
-/// Signals to the task that serves a stream.
+/// The notification and the flag through which the event loop signals the task that serves one watch stream.
 #[derive(Default)]
 struct WatchStreamSignals {
     wake: Notify,
-    /// Whether this member has skipped auth changes by installing a snapshot. See
-    /// [`WatchStream::has_missed_auth_changes`].
+    /// Whether this member has installed a snapshot that contains auth changes which the member never applied one by
+    /// one. See [`WatchStream::has_missed_auth_changes`].
     missed_auth_changes: AtomicBool,
 }
 
@@ -100,9 +103,13 @@ impl OpenWatches {
         }
     }
 
-    /// Queues the key changes of newly applied log entries for the watches, and publishes the state snapshot `view` to
-    /// readers. Both happen under one lock, so that a client never sees reads ahead of watches or the reverse.
-    /// `installed` means that a raft snapshot replaced the state before these entries were applied.
+    /// Queues the key changes of newly applied log entries for the watches. Also publishes `view`, an immutable
+    /// snapshot of the new state, from which reads are then served.
+    ///
+    /// Both steps happen under one lock. A client therefore never sees a change in a read before the change is
+    /// available to its watches, or the other way round.
+    ///
+    /// `installed` is true if a raft snapshot replaced the state before these entries were applied.
     pub(super) fn queue_changes_and_publish(
         &self,
         effects: Vec<AppliedEntryEffects>,
@@ -198,8 +205,8 @@ impl WatchRegistry {
         }
     }
 
-    /// Cancels the watches whose callers lack the permission for them in `state`. Those watches receive no events after
-    /// `revision`.
+    /// Cancels each watch whose caller does not have permission to read the watched keys according to `state`. A
+    /// cancelled watch receives no events after `revision`.
     fn cancel_unauthorised_watches(&mut self, state: &State, revision: i64) {
         if planted(Bug::WatchSurvivesRevocation) {
             return;
@@ -220,8 +227,8 @@ impl WatchRegistry {
         }
     }
 
-    /// Makes all watches catch up from the store after a raft snapshot has been installed. The key changes between the
-    /// previous state and the snapshot were never queued for them.
+    /// Makes all watches read their missed changes from the store. Called after a raft snapshot has been installed. The
+    /// snapshot skips over a range of revisions, so the key changes in that range were never queued for the watches.
     fn skip_to_snapshot(&mut self, state: &State, rechecks: bool) {
         let seen = self.view.state.meta().kv_revision;
         self.notify_auth_change();
@@ -279,9 +286,11 @@ pub struct WatchStream {
 }
 
 impl WatchStream {
-    /// Opens a watch from revision `start`, or from the next change if `start` is 0. The caller's permission is checked
-    /// against the newest read view (state snapshot). Returns that read view, together with the watch's id or the
-    /// permission error.
+    /// Opens a watch that starts at revision `start`. If `start` is 0, the watch starts with the next change.
+    ///
+    /// The permission of `caller` is checked against the newest read view, which is an immutable snapshot of the
+    /// member's state. Returns a pair. The first element is that read view. The second is the id of the new watch, or
+    /// the error if permission was denied.
     pub fn open(
         &self,
         caller: Caller,
@@ -320,16 +329,19 @@ impl WatchStream {
         (view, Ok(number))
     }
 
-    /// Makes [`WatchStream::wait`] also return after every auth change.
+    /// Subscribes this stream to auth changes. From now on, [`WatchStream::wait`] also returns after every change to
+    /// the auth state.
     pub fn hear_of_auth(&self) {
         if let Some(stream) = self.watches.lock().streams.get_mut(&self.id) {
             stream.wakes_on_auth_change = true;
         }
     }
 
-    /// Whether this member has skipped auth changes by installing a snapshot. During the skipped changes, a watch may
-    /// have lost and regained its permission, so no watch of this stream may deliver further events. Check this after
-    /// fetching events and before sending them.
+    /// Returns whether this member has installed a snapshot that contains auth changes which the member never applied
+    /// one by one. Within those changes, the caller of a watch may have lost its permission and then regained it. If
+    /// the result is true, no watch of this stream may deliver further events.
+    ///
+    /// Call this after fetching events and before sending them to the client.
     pub(crate) fn has_missed_auth_changes(&self) -> bool {
         self.signals.missed_auth_changes.load(Ordering::Acquire)
     }
@@ -359,8 +371,9 @@ impl WatchStream {
     /// `revision` from the store.
     ///
     /// # Errors
-    /// Returns the newest read view (state snapshot) if the store has reached `revision` in the meantime. The watch is
-    /// then still behind, and must continue reading from that read view.
+    /// Fails if the store has reached `revision` in the meantime, which means that the watch is still behind. The error
+    /// value is the newest read view (an immutable snapshot of the member's data). The watch must continue to read its
+    /// missed changes from that read view.
     pub fn caught_up(&self, watch: u64, revision: i64) -> Result<(), Arc<ReadView>> {
         let mut registry = self.watches.lock();
         let view = Arc::clone(&registry.view);
@@ -373,14 +386,16 @@ impl WatchStream {
         Ok(())
     }
 
-    /// Returns the revision for a progress notification, or `None` if a watch of this stream has an unfetched update.
+    /// Returns the revision to send in a progress notification. Returns `None` if any watch of this stream has an
+    /// update that the stream has not fetched yet.
     pub fn progress(&self) -> Option<i64> {
         let registry = self.watches.lock();
         let has_updates = !registry.streams.get(&self.id)?.ready.is_empty();
         (!has_updates).then(|| registry.view.state.meta().kv_revision)
     }
 
-    /// Returns the newest read view (state snapshot). All key changes up to it have been queued for the watches.
+    /// Returns the newest read view, which is an immutable snapshot of the member's state and data. All key changes
+    /// that the read view includes have already been queued for the watches.
     pub fn view(&self) -> Arc<ReadView> {
         Arc::clone(&self.watches.lock().view)
     }

@@ -6,8 +6,8 @@ use crate::planted::{Bug, planted};
 use crate::state::{ApplyError, KvRecord, KvRevision};
 use std::sync::Arc;
 
-/// Maximum number of changes queued for one watch. It is small in simulations, so that their few writes reach the limit
-/// too.
+/// Maximum number of key changes that are queued for one watch. In simulations the limit is small, because a simulation
+/// makes few writes and should still reach the limit.
 const CHANGES_MAX: usize = if cfg!(simulated) { 4 } else { 1024 };
 
 /// Maximum total size of the keys and values queued for one watch, in bytes.
@@ -17,13 +17,15 @@ const BYTES_MAX: usize = 1 << 20;
 pub struct WatchUpdate {
     /// Queued changes, in revision order.
     pub changes: Vec<(KvRevision, KvRecord)>,
-    /// Revision from which the watch must read its missed changes from the store, or `None` if it has not fallen
-    /// behind. No further changes are queued for the watch until [`super::WatchStream::caught_up`] is called.
+    /// Revision of the first change that the watch has missed because it fell behind, or `None` if the watch has not
+    /// fallen behind. The watch must read the changes from this revision on from the store. No further changes are
+    /// queued for the watch until [`super::WatchStream::caught_up`] is called.
     pub behind: Option<i64>,
-    /// Last revision that may be delivered and the reason for the cancellation, if the watch has been cancelled.
+    /// Set if the watch has been cancelled. The pair holds the last revision that may still be delivered to the client,
+    /// and the reason for the cancellation.
     pub ended: Option<(i64, ApplyError)>,
-    /// Newest read view (state snapshot) at the time of this update. All key changes up to it have been queued for the
-    /// watches.
+    /// The newest read view (an immutable snapshot of the member's state and data) at the time of this update. All key
+    /// changes that the read view includes have already been queued for the watches.
     pub view: Arc<ReadView>,
 }
 
@@ -33,23 +35,24 @@ pub(super) struct WatchQueue {
     bytes: usize,
     /// Start revision of the watch. Earlier changes are skipped.
     from: i64,
-    /// Revision from which the watch must read its missed changes from the store, if it has fallen behind. It is
-    /// cleared when the watch stream fetches it.
+    /// Revision of the first change that the watch has missed because it fell behind. The watch must read the changes
+    /// from this revision on from the store. The field is reset to `None` when the watch stream fetches the revision.
     behind: Option<i64>,
-    /// Whether the watch stream has fetched the revision in `behind` and is now reading the missed changes from the
-    /// store.
+    /// Whether the watch is currently reading its missed changes from the store. This becomes true when the watch
+    /// stream fetches `behind`, the revision at which the missed changes begin.
     is_reading_store: bool,
     ended: Option<(i64, ApplyError)>,
 }
 
 impl WatchQueue {
-    /// Skips all changes before `revision`.
+    /// Sets the revision at which the watch starts. Key changes before `revision` are not delivered to the watch.
     pub(super) fn set_start_revision(&mut self, revision: i64) {
         self.from = revision;
     }
 
-    /// Queues a key change. If the queue is full, marks the watch as lagging instead, so that it reads the change from
-    /// the store. Returns true if the watch stream has an update to fetch as a result.
+    /// Adds a key change to the queue of this watch. If the queue is full, the change is not queued. The watch is then
+    /// marked as lagging, and will read the change from the store. Returns true if, as a result, the watch has an
+    /// update for its stream to fetch.
     pub(super) fn push(&mut self, at: KvRevision, record: &KvRecord) -> bool {
         if self.ended.is_some()
             || self.behind.is_some()
@@ -86,7 +89,8 @@ impl WatchQueue {
         }
     }
 
-    /// Cancels the watch, so that nothing after `revision` is delivered. Returns false if it was already cancelled.
+    /// Cancels the watch, so that no change after `revision` is delivered. Returns false if the watch had already been
+    /// cancelled.
     pub(super) fn cancel(&mut self, revision: i64, reason: ApplyError) -> bool {
         let first = self.ended.is_none();
         if first {
@@ -104,7 +108,8 @@ impl WatchQueue {
         self.changes.len()
     }
 
-    /// Whether the watch has fallen behind, so that it must read missed changes from the store or is already doing so.
+    /// Whether the watch has fallen behind. Such a watch either still has to read its missed changes from the store, or
+    /// is reading them now.
     pub(super) fn is_behind(&self) -> bool {
         self.behind.is_some() || self.is_reading_store
     }

@@ -11,15 +11,15 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::Instant;
 
-/// Number of full packets that a simulated network link carries per second. Together with the bandwidth, it determines
-/// the packet size. More packets would slow the simulation down.
+/// Number of packets that a simulated network link carries per second when it is fully used. The packet size is derived
+/// from this number and the link's bandwidth. A higher number would slow the simulation down.
 const PACKETS_PER_SECOND: u64 = 50;
 
 /// Maximum packet size in bytes.
 const PACKET_BYTES_MAX: usize = 16 << 10;
 
-/// Shortest sleep that the simulated runtime supports. A packet with a shorter delay arrives at once, and its delay is
-/// added to that of the next packet.
+/// Shortest sleep that the simulated runtime supports. If the delay of a packet is shorter than this, the packet
+/// arrives immediately. The skipped delay is then added to the delay of the next packet.
 const TIMER_RESOLUTION: Duration = Duration::from_millis(1);
 
 /// One direction of a simulated network link between two hosts, with limited bandwidth. Clones share the bandwidth.
@@ -46,7 +46,8 @@ impl SimNetworkLink {
         bytes.unwrap_or(usize::MAX).min(PACKET_BYTES_MAX)
     }
 
-    /// Queues a packet of `bytes` bytes and returns the time until it arrives.
+    /// Simulates sending a packet with a size of `bytes` bytes over this link. Returns the time until the packet
+    /// arrives.
     fn transmit(&self, bytes: usize) -> Duration {
         let now = Instant::now();
         let busy_until = self.busy_until.lock();

@@ -61,7 +61,7 @@ mod simulated {
         CONNECT_TIME.set(time);
     }
 
-    /// Sleeps for the configured duration of a TCP handshake.
+    /// Simulates the time that a TCP handshake takes, by sleeping for the configured duration.
     pub(crate) async fn charge_connect() {
         let time = CONNECT_TIME.get();
         if !time.is_zero() {

@@ -5,9 +5,9 @@ use crate::platform::seeded_rng::SeededRng;
 /// Sector size in bytes. A disk writes a sector atomically.
 const SECTOR: usize = 512;
 
-/// The writes and length changes made to a simulated file between two syncs, in order. The written data shares one
-/// buffer, so reusing a batch needs no allocation. For scale: a small database commit makes seven writes, 25 kB in
-/// total.
+/// The writes and length changes that were made to a simulated file between two syncs, in their original order. The
+/// data of all writes is kept in one buffer, so a batch can be reused without allocating memory. As an example of the
+/// size, a small database commit consists of seven writes with 25 kB in total.
 #[derive(Debug, Default)]
 pub(super) struct SimWriteBatch {
     operations: Vec<FileOperation>,
@@ -16,7 +16,8 @@ pub(super) struct SimWriteBatch {
 
 #[derive(Clone, Copy, Debug)]
 enum FileOperation {
-    /// Writes `len` bytes, taken from `start` in the batch's buffer, at `offset` in the file.
+    /// A write of `len` bytes at position `offset` in the file. The bytes are stored in the batch's buffer, beginning
+    /// at position `start`.
     Write {
         offset: usize,
         start: usize,
@@ -61,8 +62,8 @@ impl SimWriteBatch {
         }
     }
 
-    /// Returns the part of the batch that survives a power cut. Each operation is randomly lost, complete, or applied
-    /// to some of its sectors only.
+    /// Returns the writes of this batch as they would be found on the disk after a power cut. For each operation, one
+    /// of three outcomes is picked at random: it is lost, it is kept in full, or only some of its sectors are kept.
     pub(super) fn torn(&self, rng: &mut SeededRng) -> SimWriteBatch {
         let mut torn = SimWriteBatch::default();
         for operation in &self.operations {
@@ -92,7 +93,8 @@ impl SimWriteBatch {
     }
 }
 
-/// Splits a write of `data` at `offset` at the sector boundaries. Returns each piece with its offset.
+/// Splits a write into pieces that each lie within one disk sector. The write puts `data` at the file offset `offset`.
+/// Returns each piece together with its own file offset.
 fn sectors(mut offset: usize, mut data: &[u8]) -> Vec<(usize, &[u8])> {
     let mut sectors = Vec::new();
     while !data.is_empty() {

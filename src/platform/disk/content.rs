@@ -10,7 +10,7 @@ pub(super) struct SimFileContent {
     pub(super) visible: Vec<u8>,
     /// The file's contents that are certain to survive a power cut.
     pub(super) durable: Vec<u8>,
-    /// The operations since the last sync.
+    /// The writes and length changes that were made to the file since its last sync.
     pub(super) unsynced: SimWriteBatch,
     pub(super) space: AllocatedBlocks,
 }
@@ -27,8 +27,8 @@ impl SimFileContent {
         self.unsynced.set_len(len);
     }
 
-    /// Corrupts one byte of the `nth` allocated block, in both the durable and the visible bytes. Returns `false` if
-    /// the block is beyond the end of the durable bytes.
+    /// Corrupts one byte of the `nth` allocated block. The byte is changed both in the durable contents of the file and
+    /// in the contents that reads see. Returns `false` if the block lies beyond the end of the durable contents.
     pub(super) fn corrupt_block(&mut self, nth: usize, rng: &mut SeededRng) -> bool {
         let start = self.space.start_of(nth);
         let len = self.durable.len().saturating_sub(start).min(BLOCK);

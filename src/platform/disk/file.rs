@@ -6,21 +6,24 @@ use std::fs::{DirBuilder, File, OpenOptions, TryLockError};
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// Advice on how to replace a member whose data is lost or damaged, for use in error messages. Restarting the member
-/// with its old identity is unsafe, because it has lost its votes and the log entries that it acknowledged.
+/// Text for error messages that tells the operator how to replace a member whose data is lost or damaged. Simply
+/// restarting such a member under its old identity is unsafe, because the member has lost its votes and the log entries
+/// that it acknowledged.
 pub const REPLACE: &str = "remove the member from its cluster, add it again, and start it with an empty data directory and \
                            --initial-cluster-state existing";
 
-/// Number of leading bytes that must all be zero for a database file to count as blank. They include redb's magic
-/// number.
+/// Number of bytes that are checked at the start of a database file. If all of them are zero, the file counts as blank.
+/// In a valid file, these bytes include redb's magic number.
 const BLANK_CHECK_BYTES: usize = 64;
 
-/// Opens the database file.
+/// Opens the database file at `path`.
 ///
-/// A missing file is created under a temporary name, along with any missing directories. [`mark_initialised`] renames
-/// it once the database is complete. A file under the final name that is empty or starts with zeros is therefore
-/// damaged, and is rejected instead of being treated as new. Only the owner can read a created file, because it holds
-/// password hashes.
+/// If the file is missing, it is created under a temporary name, along with any missing directories.
+/// [`mark_initialised`] gives the file its final name once the database in it is complete. A file that has the final
+/// name has therefore held a complete database. If such a file is empty or starts with zeros, it is rejected as damaged
+/// instead of being treated as new.
+///
+/// Only the owner may read a newly created file, because the database holds password hashes.
 pub(super) fn open(path: &Path) -> io::Result<FileBackend> {
     with_path_context(path, || {
         if path.try_exists()? {
@@ -51,8 +54,8 @@ pub(super) fn open_auxiliary(path: &Path) -> io::Result<FileBackend> {
     })
 }
 
-/// Renames a file created by [`open`] to its final name, once the database in it is complete. Does nothing if the final
-/// name exists.
+/// Gives a database file that [`open`] created under a temporary name its final name, `path`. Call this once the
+/// database in the file is complete. Does nothing if a file already exists at `path`.
 pub(super) fn mark_initialised(path: &Path) -> io::Result<()> {
     if with_path_context(path, || path.try_exists())? {
         return Ok(());

@@ -8,14 +8,14 @@ const EIO: i32 = 5;
 /// A kind of disk operation that the simulated disk can be set to fail.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DiskOperation {
-    /// Writes and changes of the file length.
+    /// A write to a file, or a change of a file's length.
     Write,
     /// Syncs of a file.
     Sync,
 }
 
-/// Numbers of upcoming writes and of upcoming syncs that will fail on a simulated disk. `u64::MAX` means that all of
-/// them fail.
+/// Two counters of a simulated disk: how many of the next writes will fail, and how many of the next syncs will fail. A
+/// count of `u64::MAX` means that all operations of that kind fail.
 #[derive(Debug, Default)]
 pub(super) struct InjectedDiskErrors {
     writes: u64,
@@ -28,8 +28,8 @@ impl InjectedDiskErrors {
         *self.remaining_mut(operation) = times.unwrap_or(u64::MAX);
     }
 
-    /// Returns whether the next operation of this kind must fail. If so, one of the remaining injected failures is used
-    /// up.
+    /// Returns whether the next disk operation of the kind `operation` must fail. If so, the number of failures that
+    /// remain to be injected goes down by one.
     pub(super) fn should_fail(&mut self, operation: DiskOperation) -> bool {
         let left = self.remaining_mut(operation);
         let fails = *left > 0;

@@ -8,19 +8,22 @@ const MAGIC_BYTES: u64 = 9;
 /// Size of the header page of a redb file, which contains the magic number.
 const HEADER_PAGE_BYTES: u64 = 4096;
 
-/// Upper bound on the size of a newly created redb file. A longer file has held data.
+/// Upper bound on the size of a newly created redb file, in bytes. A file that is larger than this cannot be new, and
+/// must have held data at some point.
 const NEW_FILE_BYTES_MAX: u64 = 16 << 20;
 
 /// Number of bytes read at a time.
 const CHUNK_BYTES: u64 = 64 << 10;
 
-/// Empties a database file whose creation was interrupted. Such a file is not empty, but has only zeros in place of the
-/// magic number and after the header page.
+/// Empties a database file if its creation was interrupted. Such a file is recognised by its contents: it is not empty,
+/// the place of the magic number holds only zeros, and everything after the header page is zero too.
 ///
-/// redb writes the magic number last, after syncing everything else (redb 4.6, `page_manager.rs`). Such a database has
-/// therefore never committed, and nothing in it was acknowledged. Any other content is left for redb to validate. It
-/// may be a file of another program, or a database that has lost its first sector, and emptying such a database would
-/// lose votes and acknowledged log entries.
+/// redb writes the magic number last, after it has synced everything else (redb 4.6, `page_manager.rs`). A database
+/// with these contents has therefore never committed, and no write in it was acknowledged.
+///
+/// A file with any other contents is left unchanged for redb to validate. It may belong to another program, or it may
+/// be a database that has lost its first sector. Emptying such a database would lose votes and acknowledged log
+/// entries.
 pub(super) fn discard(backend: &impl StorageBackend) -> io::Result<()> {
     let len = backend.len()?;
     let unfinished = len > 0

@@ -40,8 +40,8 @@ use std::fmt;
 use std::io;
 use std::path::PathBuf;
 
-/// File extension of the commit register, the small file that holds the store's commit counter. The file stem is the
-/// same as the database's.
+/// File extension of the commit register. This is the small file that holds the commit counter, with which a member
+/// detects that its store has lost commits. Apart from the extension, the file has the same name as the database file.
 const REGISTER_EXTENSION: &str = "commits";
 
 /// File extension of the write-ahead log (journal).
@@ -105,9 +105,10 @@ impl Disk {
         }
     }
 
-    /// Opens the write-ahead log (journal), a file next to the database. Writes are appended to it and synced, so that
-    /// they are durable before the next sync of the database. Open the database first, because its lock excludes other
-    /// processes.
+    /// Opens the write-ahead log (journal), a file next to the database. The member appends its writes to the journal
+    /// and syncs the journal. This makes the writes durable without waiting for the next sync of the database.
+    ///
+    /// Open the database before the journal, because the lock on the database file keeps other processes out.
     ///
     /// # Errors
     /// Returns an I/O error that names the file.
@@ -122,7 +123,8 @@ impl Disk {
         }
     }
 
-    /// Opens the blob file, which holds large values next to the database. Open the database first.
+    /// Opens the blob file, a file next to the database in which large values are stored. Open the database before this
+    /// file.
     ///
     /// # Errors
     /// Returns an I/O error that names the file.
@@ -137,8 +139,9 @@ impl Disk {
         }
     }
 
-    /// Opens an empty replacement file into which the database can be defragmented. [`Disk::replace`] turns that file
-    /// into the database. Otherwise, [`Disk::discard`] or the member's next start removes it.
+    /// Opens an empty replacement file, into which a defragmentation copies the database. Afterwards, [`Disk::replace`]
+    /// makes the replacement file the new database file. If that call is not made, the file is removed by
+    /// [`Disk::discard`] or at the member's next start.
     ///
     /// # Errors
     /// Returns an I/O error that names the file.
@@ -150,8 +153,9 @@ impl Disk {
         }
     }
 
-    /// Atomically replaces the database with the replacement file, which must have been synced. The change is durable
-    /// after the next [`Disk::barrier`]. Open handles can still read the old file.
+    /// Atomically replaces the database file with the replacement file that a defragmentation has written. The caller
+    /// must have synced the replacement file. The replacement becomes durable at the next [`Disk::barrier`]. Handles
+    /// that are already open can still read the old file.
     ///
     /// # Errors
     /// Returns an I/O error that names the file. After an error, it is unknown until the next start whether the old or
@@ -164,7 +168,7 @@ impl Disk {
         }
     }
 
-    /// Removes the file that `open_replacement` created for a defragmentation.
+    /// Removes the replacement database file that `open_replacement` created for a defragmentation.
     ///
     /// # Errors
     /// Returns an I/O error that names the file.
@@ -177,8 +181,8 @@ impl Disk {
         }
     }
 
-    /// Returns the [`CommitRegister`], the small file next to the database that holds the store's commit counter. Open the
-    /// database first, because its lock excludes other processes.
+    /// Returns the [`CommitRegister`], the small file next to the database that holds the store's commit counter. Open
+    /// the database before calling this, because the lock on the database file keeps other processes out.
     pub fn register(&self) -> CommitRegister {
         CommitRegister(match &self.0 {
             RealOrSimulatedDisk::File(path) => register::RealOrSimulatedCommitRegister::File(
@@ -204,8 +208,8 @@ impl Disk {
         }
     }
 
-    /// Records that the database has been created completely. From then on, a database file that is empty or starts
-    /// with zeros counts as damaged instead of new.
+    /// Records that the creation of the database has finished. From then on, a database file that is empty or starts
+    /// with zeros is treated as damaged rather than as new.
     ///
     /// # Errors
     /// Returns an I/O error that names the file.
@@ -217,12 +221,12 @@ impl Disk {
         }
     }
 
-    /// Waits until all file syncs issued before this call have made their data durable. No write may be acknowledged
-    /// before this returns.
+    /// Waits until all file syncs that were issued before this call have made their data durable. The member must not
+    /// acknowledge a write before this function has returned.
     ///
-    /// On a real disk it returns immediately, because each sync has already blocked until it completed. A simulated
-    /// sync cannot block, because redb calls it from synchronous code. This function therefore simulates the sync's
-    /// latency, during which a power cut can still lose the data.
+    /// On a real disk, the function returns immediately, because each sync has already blocked until it completed. On a
+    /// simulated disk, a sync cannot block, because redb calls it from synchronous code. The latency of the sync is
+    /// therefore simulated here instead. A power cut during this wait can still lose the data.
     ///
     /// # Errors
     /// Returns an error if the simulated power was cut. The data of those syncs may then be lost.

@@ -29,11 +29,11 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 const DEFAULT_SYNC_LATENCY: Range<Duration> =
     Duration::from_micros(500)..Duration::from_micros(4_500);
 
-/// Maximum number of empty write batches kept for reuse. A member that waits for each sync to complete before the next
-/// needs only one.
+/// Maximum number of empty write batches that are kept for reuse. One batch is enough for a member that waits for each
+/// sync to complete before it starts the next sync.
 const SPARE_BATCHES_MAX: usize = 2;
 
-/// A simulated disk with crash semantics. Clones refer to the same disk.
+/// A simulated disk that can lose unsynced writes in a crash, as a real disk does. Clones refer to the same disk.
 #[derive(Clone, Debug)]
 pub struct SimDisk(Arc<Mutex<SimDiskState>>);
 
@@ -64,9 +64,9 @@ pub(super) const BLOBS: FileNumber = 2;
 /// A file sync or rename that has been issued but is not durable yet.
 #[derive(Debug)]
 enum PendingDiskChange {
-    /// The writes to a file that one sync covers.
+    /// A sync of one file, together with the writes that the sync makes durable.
     Writes(FileNumber, SimWriteBatch),
-    /// A rename that makes this file the database.
+    /// A rename that turns the file with this number into the database file.
     RenameToStore(FileNumber),
 }
 
@@ -76,21 +76,26 @@ pub(super) struct SimDiskState {
     files: Vec<SimFileContent>,
     /// The current database file.
     store: FileNumber,
-    /// The file that would be the database after a power cut.
+    /// The file that would be the database after a power cut. It differs from `store` while the rename of a replacement
+    /// file is not durable yet.
     durable_store: FileNumber,
     /// File syncs and renames that have been issued but are not durable yet, oldest first.
     sealed: VecDeque<PendingDiskChange>,
-    /// Sequence number of the first change in `sealed`, counted since the disk was created.
+    /// Sequence number of the oldest change in `sealed`, the queue of syncs and renames that are not durable yet.
+    /// Changes are numbered consecutively from the creation of the disk.
     first_sealed: u64,
     spare: Vec<SimWriteBatch>,
-    /// Number of power cuts so far (the epoch). A file handle fails if it was opened before the latest power cut.
+    /// Number of power cuts so far. A file handle stores the value that this field had when the handle was opened.
+    /// After the next power cut the two values differ, and all operations on the handle fail.
     epoch: u64,
-    /// Power cut count (`epoch`) at the time the database was last opened, or `None` if it was never opened.
+    /// Number of power cuts that had happened when the database was last opened, or `None` if the database has never
+    /// been opened.
     opened_epoch: Option<u64>,
     /// Number of operations left until the power is cut.
     cut_countdown: Option<u64>,
     latency: Range<Duration>,
-    /// Normal range of the sync latency, to which `latency` returns when a slow-disk fault ends.
+    /// Range of the sync latency while the disk is healthy. When an injected slow-disk fault ends, `latency` is reset
+    /// to this range.
     base_latency: Range<Duration>,
     latency_rng: SeededRng,
     crash_rng: SeededRng,
@@ -98,22 +103,24 @@ pub(super) struct SimDiskState {
     register: SimCommitRegister,
     /// Maximum number of blocks that all files together may use.
     blocks_max: Option<usize>,
-    /// Whether a sync has been issued since the last write. That sync need not have become durable yet.
+    /// Whether a sync has been issued since the last write. This is true as soon as the sync is issued, even if the
+    /// sync has not completed and the data is not durable yet.
     sync_issued_after_last_write: bool,
     pub(super) injected_errors: InjectedDiskErrors,
     pub(super) stalled: bool,
     pub(super) is_corrupted: bool,
     /// Whether bit rot has been injected, or announced in advance with `expect_rot`.
     pub(super) expects_corruption: bool,
-    /// Whether an injected fault has failed an operation since the disk was last opened.
+    /// Whether an injected fault has caused a disk operation to fail since the disk was last opened.
     pub(super) failed: bool,
     pub(super) fault_rng: SeededRng,
-    /// Notified when the power is cut, and when a stall begins or ends.
+    /// Wakes waiting tasks when the power is cut, and when the disk stalls or resumes.
     pub(super) changed: Arc<Notify>,
 }
 
 impl SimDisk {
-    /// Creates an empty disk. Its latencies and the outcomes of its crashes depend only on `seed`.
+    /// Creates an empty simulated disk. `seed` determines all of its random behaviour: the latency of each sync, and
+    /// which writes a crash loses.
     pub fn new(seed: u64) -> SimDisk {
         let mut seeds = SeededRng::new(seed);
         SimDisk(Arc::new(Mutex::new(SimDiskState {
@@ -144,8 +151,8 @@ impl SimDisk {
         })))
     }
 
-    /// Sets how long later syncs take to become durable, as a range of virtual time from which each latency is picked
-    /// at random. If the range is empty, its start is used.
+    /// Sets how long each future sync takes to become durable, in virtual time. The duration of each sync is picked at
+    /// random from the range `latency`. If the range is empty, every sync takes `latency.start`.
     pub fn set_latency(&self, latency: Range<Duration>) {
         self.state().latency = latency;
     }
@@ -163,20 +170,24 @@ impl SimDisk {
         self.reset_latency();
     }
 
-    /// Schedules a power cut after `operations` further disk operations (reads, writes, syncs and so on), to crash in
-    /// the middle of a commit. `None` cancels the countdown.
+    /// Schedules a power cut that happens after `operations` more disk operations, such as reads, writes and syncs.
+    /// Like a burning fuse, the count runs down with each operation. This lets a test crash a member in the middle of a
+    /// commit. `None` cancels the scheduled power cut.
     pub fn set_fuse(&self, operations: Option<u64>) {
         self.state().cut_countdown = operations;
     }
 
-    /// Invalidates all open handles, so that even a database that is being dropped can no longer write. No data is lost
-    /// unless [`SimDisk::crash`] follows. On its own, this models a killed process on a running machine.
+    /// Cuts the member off from the disk by invalidating all open file handles. Even a database that is just being
+    /// dropped can then no longer write.
+    ///
+    /// This call alone loses no data, so it models a process that is killed while its machine keeps running. To model a
+    /// real power failure, which also loses unsynced writes, call [`SimDisk::crash`] afterwards.
     pub fn cut_power(&self) {
         self.state().cut();
     }
 
-    /// Simulates a power failure. Invalidates all open handles and randomly loses or tears the writes that are not
-    /// durable yet.
+    /// Simulates a power failure. All open file handles become invalid. Each write that is not durable yet may be lost,
+    /// or may be kept only in part; the outcome is random.
     pub fn crash(&self) {
         let mut state = self.state();
         let state = &mut *state;
@@ -275,7 +286,8 @@ impl SimDisk {
         self.state().counters
     }
 
-    /// Returns a hash of the durable bytes of the database, the journal and the blob file.
+    /// Returns a hash of the durable contents of three files: the database, the write-ahead log (journal), and the blob
+    /// file that holds large values.
     pub fn fingerprint(&self) -> u64 {
         let state = self.state();
         let hash = |seed, file: FileNumber| xxh3_64_with_seed(&state.files[file].durable, seed);
@@ -284,8 +296,9 @@ impl SimDisk {
             .fold(0, hash)
     }
 
-    /// Records that the member is starting and opening its database. Returns the current power cut count (epoch), for
-    /// use in file handles, and the number of the database file.
+    /// Records that the member is starting and opening its database. Returns two values. The first is the number of
+    /// power cuts so far, which a file handle stores in order to detect a later power cut. The second is the file
+    /// number of the database file.
     pub(super) fn boot(&self) -> (u64, FileNumber) {
         let mut state = self.state();
         state.opened_epoch = Some(state.epoch);
@@ -294,15 +307,16 @@ impl SimDisk {
         (state.epoch, state.store)
     }
 
-    /// Creates an empty file without a name, and returns its number. The file is lost at the next restart unless it is
-    /// renamed to be the database.
+    /// Creates an empty file that has no name, and returns its file number. The file is lost at the next restart,
+    /// unless a rename has made it the database file before then.
     pub(super) fn create(&self) -> FileNumber {
         let mut state = self.state();
         state.files.push(SimFileContent::default());
         state.files.len() - 1
     }
 
-    /// Makes the most recently created file the database. The rename becomes durable after all earlier syncs.
+    /// Renames the most recently created file so that it becomes the database file. The rename becomes durable only
+    /// after all earlier syncs have become durable.
     pub(super) fn rename_newest_to_store(&self) -> io::Result<()> {
         let mut state = self.begin_operation(self.opened_epoch())?;
         state.store = state.files.len() - 1;
@@ -349,7 +363,8 @@ impl SimDisk {
         Ok(())
     }
 
-    /// Returns the power cut count (epoch) at the time the database was last opened.
+    /// Returns the number of power cuts that had happened when the database was last opened. The simulated disk calls
+    /// this number the epoch.
     pub(super) fn opened_epoch(&self) -> u64 {
         let state = self.state();
         state.opened_epoch.unwrap_or(state.epoch)
@@ -433,8 +448,9 @@ impl SimDisk {
         Ok(())
     }
 
-    /// Starts a disk operation and advances the countdown to a scheduled power cut. `epoch` is the power cut count at
-    /// which the file handle was opened. Fails if the power has been cut since then.
+    /// Starts a disk operation, and counts it towards a scheduled power cut, if there is one. `epoch` is the number of
+    /// power cuts that had happened when the file handle was opened. The operation fails if the power has been cut
+    /// again since then.
     fn begin_operation(&self, epoch: u64) -> io::Result<MutexGuard<'_, SimDiskState>> {
         let mut state = self.lock_for_epoch(epoch)?;
         match &mut state.cut_countdown {
@@ -460,8 +476,8 @@ impl SimDiskState {
         self.changed.notify_waiters();
     }
 
-    /// Frees the contents of file `which`, or of all files if it is `None`. The database, the journal and the blob file
-    /// are never freed.
+    /// Frees the contents of temporary files. If `which` is set, only that file is freed, and otherwise all temporary
+    /// files are freed. The database, the journal and the blob file are not temporary, so they are never freed.
     fn free_unnamed_files(&mut self, which: Option<FileNumber>) {
         let named = [self.store, self.durable_store, JOURNAL, BLOBS];
         for (number, file) in self.files.iter_mut().enumerate() {
@@ -475,7 +491,8 @@ impl SimDiskState {
         self.epoch
     }
 
-    /// Returns true if the power has been cut since the database was last opened, or if the database was never opened.
+    /// Returns whether the simulated disk counts as powered off. That is the case if the power has been cut since the
+    /// database was last opened, or if the database has never been opened.
     pub(super) fn is_cut(&self) -> bool {
         self.opened_epoch != Some(self.epoch)
     }
@@ -485,7 +502,8 @@ impl SimDiskState {
         !self.sync_issued_after_last_write
     }
 
-    /// Limits the disk to `blocks` further blocks. `None` removes the limit.
+    /// Sets the free space of the disk to `blocks` blocks, in addition to the blocks that are already in use. `None`
+    /// makes the free space unlimited.
     pub(super) fn set_free_blocks(&mut self, blocks: Option<usize>) {
         self.blocks_max = blocks.map(|blocks| self.used_blocks().saturating_add(blocks));
     }
@@ -499,7 +517,8 @@ impl SimDiskState {
         self.files.iter().map(|file| file.space.count()).sum()
     }
 
-    /// Corrupts up to `count` random bytes in the allocated blocks of all files. Returns how many were changed.
+    /// Corrupts up to `count` random bytes in the allocated blocks of all files. Returns the number of bytes that were
+    /// changed.
     pub(super) fn corrupt_bytes(&mut self, count: u64) -> usize {
         let mut changed = 0;
         for _ in 0..count {
@@ -522,14 +541,14 @@ impl SimDiskState {
         self.record_failure(if fails { Err(io_error()) } else { Ok(()) })
     }
 
-    /// Sets `failed` if `result` is an error, and passes `result` through.
+    /// Sets the disk's `failed` flag if `result` is an error. Returns `result` unchanged.
     fn record_failure<T>(&mut self, result: io::Result<T>) -> io::Result<T> {
         self.failed |= result.is_err();
         result
     }
 
-    /// Simulates the effect of a failed sync on `file`. A random subset of the sectors written since the last sync will
-    /// still become durable, and the others never will.
+    /// Simulates the effect that a failed sync has on `file`. Of the sectors that were written since the previous sync,
+    /// a random subset still becomes durable. The other sectors never become durable.
     fn apply_failed_sync(&mut self, file: FileNumber) {
         let open = &mut self.files[file].unsynced;
         let torn = open.torn(&mut self.fault_rng);
@@ -539,8 +558,8 @@ impl SimDiskState {
         }
     }
 
-    /// Makes the pending syncs and renames with a sequence number below `until` durable. Another task that waits for
-    /// the same syncs may already have done so.
+    /// Makes pending syncs and renames durable, namely all those whose sequence number is below `until`. Some of them
+    /// may be durable already, because another task that waits for the same syncs may have called this function first.
     fn make_durable(&mut self, until: u64) {
         while self.first_sealed < until {
             let sealed = self.sealed.pop_front().expect(
@@ -562,9 +581,9 @@ impl SimDiskState {
         }
     }
 
-    /// Simulates a crash for the commit register, the file that holds the commit counter. A write to it can be lost
-    /// only if its own sync is still in progress. If bit rot is injected too, no write is lost, because the commit
-    /// counter cannot detect both faults together.
+    /// Simulates the effect of a crash on the file that holds the commit counter (the commit register). A write to that
+    /// file can be lost only if the sync of that write is still in progress. If the run also injects bit rot, no write
+    /// is lost, because a member cannot detect the damage when both faults occur together.
     fn crash_register(&mut self) {
         if self.expects_corruption {
             self.register.finish_all_syncs();

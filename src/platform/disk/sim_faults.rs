@@ -5,18 +5,18 @@ use super::sim_disk::SimDisk;
 use super::space::BLOCK;
 
 impl SimDisk {
-    /// Makes the next `times` operations of this kind fail with `EIO`. `None` fails all of them, and `Some(0)` ends the
-    /// fault.
+    /// Makes the next `times` disk operations of the kind `operation` fail with `EIO`. If `times` is `None`, all future
+    /// operations of that kind fail. `Some(0)` ends the fault.
     ///
-    /// After a failed sync, only some of the sectors that it covered become durable, and no later sync retries the
-    /// others. Linux behaves in the same way: it marks pages as clean once it has reported that it could not write
-    /// them.
+    /// When a sync fails, only some of the sectors that it should have written become durable. No later sync writes the
+    /// remaining sectors. Linux behaves in the same way: once it has reported a write error for a page, it marks the
+    /// page as clean.
     pub fn set_failing(&self, operation: DiskOperation, times: Option<u64>) {
         self.state().injected_errors.set(operation, times);
     }
 
-    /// Limits the free space to `bytes`, rounded down to whole blocks. A write that needs more fails with
-    /// `StorageFull`. `None` removes the limit.
+    /// Limits the free space of the disk to `bytes`, rounded down to whole blocks. A write that needs more space fails
+    /// with `StorageFull`. `None` removes the limit.
     pub fn set_room(&self, bytes: Option<usize>) {
         let blocks = bytes.map(|bytes| bytes / BLOCK);
         self.state().set_free_blocks(blocks);
@@ -30,9 +30,12 @@ impl SimDisk {
         state.changed.notify_waiters();
     }
 
-    /// Tells the disk that bit rot will be injected. Call this before a power cut if [`SimDisk::rot`] will be called
-    /// after it. From then on, a power cut never loses a write to the commit counter, because a member cannot detect
-    /// bit rot combined with such a loss.
+    /// Announces that bit rot will be injected later. Call this before a power cut if [`SimDisk::rot`] will be called
+    /// after that power cut.
+    ///
+    /// After this call, a power cut never loses a write to the commit counter, the file with which a member detects
+    /// that its store has lost commits. The reason is that a member cannot detect the damage if bit rot and a lost
+    /// counter write occur together.
     pub fn expect_rot(&self) {
         self.state().expects_corruption = true;
     }
@@ -46,12 +49,13 @@ impl SimDisk {
         changed
     }
 
-    /// Returns whether [`SimDisk::rot`] has ever changed a byte on this disk.
+    /// Returns whether this disk has suffered bit rot, that is, whether [`SimDisk::rot`] has ever changed one of its
+    /// bytes.
     pub fn is_rotten(&self) -> bool {
         self.state().is_corrupted
     }
 
-    /// Returns whether an injected fault has failed an operation since the disk was last opened.
+    /// Returns whether an injected fault has caused a disk operation to fail since the disk was last opened.
     pub fn has_failed(&self) -> bool {
         self.state().failed
     }

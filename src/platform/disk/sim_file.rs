@@ -14,7 +14,7 @@ pub(super) struct SimFile {
 }
 
 impl SimFile {
-    /// Opens the database file, which marks a new start of the member on this disk.
+    /// Opens the database file. The simulated disk treats this call as a new start of the member.
     pub(super) fn store(disk: &SimDisk) -> SimFile {
         let (epoch, file) = disk.boot();
         SimFile {
@@ -24,20 +24,20 @@ impl SimFile {
         }
     }
 
-    /// Opens the write-ahead log (journal). The handle fails if the power has been cut since the database was last
-    /// opened.
+    /// Opens the write-ahead log (journal). All operations on the returned handle fail if the power has been cut since
+    /// the database was last opened.
     pub(super) fn journal(disk: &SimDisk) -> SimFile {
         SimFile::open_in_current_boot(disk, JOURNAL)
     }
 
-    /// Opens the blob file, which holds large values. The handle fails if the power has been cut since the database was
-    /// last opened.
+    /// Opens the blob file, which holds large values. All operations on the returned handle fail if the power has been
+    /// cut since the database was last opened.
     pub(super) fn blobs(disk: &SimDisk) -> SimFile {
         SimFile::open_in_current_boot(disk, BLOBS)
     }
 
-    /// Creates and opens a temporary file without a name. The handle fails if the power has been cut since the database
-    /// was last opened.
+    /// Creates and opens a temporary file that has no name. All operations on the returned handle fail if the power has
+    /// been cut since the database was last opened.
     pub(super) fn unnamed(disk: &SimDisk) -> SimFile {
         SimFile::open_in_current_boot(disk, disk.create())
     }

@@ -4,8 +4,9 @@ use super::slot::CommitRegisterSlot;
 use crate::platform::seeded_rng::SeededRng;
 use tokio::time::Instant;
 
-/// Simulated file that holds the commit counter. It has two durable copies of the value (slots), which are written
-/// alternately, and tracks the writes that are not durable yet.
+/// The simulated version of the file that holds the commit counter. Like the real file, it holds two copies of the
+/// counter, which are written alternately. It keeps the durable contents separate from the writes that are not durable
+/// yet.
 #[derive(Debug)]
 pub(super) struct SimCommitRegister {
     durable: Option<[CommitRegisterSlot; 2]>,
@@ -27,13 +28,14 @@ impl SimCommitRegister {
         }
     }
 
-    /// Generates an id that no other store on this disk has.
+    /// Generates an id for a new store. The id differs from those of all other stores that were created on this
+    /// simulated disk.
     pub(super) fn generate_store_id(&mut self) -> u64 {
         self.rng.next()
     }
 
-    /// Returns both stored copies (slots) of the commit counter as a restarted member reads them. As with a real file,
-    /// they include a write that was not synced.
+    /// Returns the two copies of the commit counter, as a member would read them after a restart of its process. As
+    /// with a real file, the result includes a write that has not been synced yet.
     pub(super) fn read(&mut self) -> Option<[CommitRegisterSlot; 2]> {
         self.queued = None;
         self.finish_sync();
@@ -62,7 +64,8 @@ impl SimCommitRegister {
         }
     }
 
-    /// Completes all syncs, including that of the queued write.
+    /// Completes the sync that is in progress. If another write is queued behind that sync, performs that write and
+    /// completes its sync too.
     pub(super) fn finish_all_syncs(&mut self) {
         while self.is_pending() {
             self.finish_sync();
@@ -74,7 +77,7 @@ impl SimCommitRegister {
         self.pending.is_some()
     }
 
-    /// Completes the sync in progress and starts the queued write, if any.
+    /// Completes the sync that is in progress. If another write is queued behind that sync, starts that write.
     pub(super) fn finish_sync(&mut self) {
         let Some((content, synced)) = self.pending.take() else {
             return;
@@ -87,7 +90,8 @@ impl SimCommitRegister {
         self.pending = self.queued.take().map(|content| (content, synced));
     }
 
-    /// Simulates a power failure. The write in progress is randomly lost, kept or torn.
+    /// Simulates a power failure. If a write is still being synced, one of three outcomes is picked at random: the
+    /// write is lost, it is kept, or only half of it is kept.
     pub(super) fn crash(&mut self) {
         self.queued = None;
         let (Some((content, _)), Some(slots)) = (self.pending.take(), &mut self.durable) else {
@@ -116,7 +120,8 @@ mod tests {
     use std::collections::BTreeSet;
     use std::time::Duration;
 
-    /// Returns a completion time for syncs, one second from now. Outside a simulation, this uses the system clock.
+    /// Returns the time one second from now, which the tests use as the time at which a sync completes. Outside a
+    /// simulation, the current time comes from the system clock.
     fn later() -> Instant {
         Instant::now() + Duration::from_secs(1)
     }

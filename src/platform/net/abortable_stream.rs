@@ -6,10 +6,11 @@ use std::task::{Context, Poll};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::sync::oneshot;
 
-/// A stream that fails once its [`AbortHandle`] has been triggered.
+/// A byte stream whose reads and writes fail once its [`AbortHandle`] has been triggered.
 ///
-/// The abort makes reads and writes of the byte stream fail, because hyper runs the connection in a separate task that
-/// keeps running when its handles are dropped. Calls in flight then fail as they do on any broken connection.
+/// This is how a hyper connection is aborted. Dropping the connection's handles is not enough, because hyper runs the
+/// connection in a separate task, which would keep running. After the abort, calls in flight fail in the same way as on
+/// any broken connection.
 pub(super) struct AbortableStream<S> {
     stream: S,
     abort_signal: Option<oneshot::Receiver<()>>,

@@ -17,15 +17,16 @@ use tokio::time::Instant;
 use tonic::Status;
 use tonic::body::Body;
 
-/// Maximum number of connections tried for one call. A retry is needed if the server starts to close the connection
-/// while the request is queued, and a second retry if the next server does so too.
+/// Maximum number of connections on which one call is attempted. A second attempt is needed if the server starts to
+/// close the connection while the request is still queued. A third attempt is needed if the same happens on the new
+/// connection.
 const ATTEMPTS_MAX: usize = 3;
 
 /// A reconnecting HTTP/2 client for one server. Clones share the connection. Use it as `KvClient::new(channel)`.
 ///
-/// The channel enforces a request's `grpc-timeout` only until the response headers arrive. Use [`super::with_deadline`]
-/// to limit the whole call. Every error is a [`Status`]. For an error, [`super::is_unsent`] returns true if the request
-/// was definitely not executed.
+/// The channel enforces the `grpc-timeout` of a request only until the response headers arrive. Use
+/// [`super::with_deadline`] to limit the whole call. Every error is a [`Status`]. Pass the error to
+/// [`super::is_unsent`] to learn whether the request was definitely not executed.
 #[derive(Clone)]
 pub struct Channel(Arc<ChannelInner>);
 
@@ -33,11 +34,11 @@ struct ChannelInner {
     /// Alternative addresses of the server. Never empty.
     addresses: Vec<String>,
     options: ChannelOptions,
-    /// Whether keepalive treats any received byte as proof that the connection is alive, even if a ping acknowledgement
-    /// is late.
+    /// Whether keepalive counts progress, that is, any received data, as proof that the connection is alive. If true, a
+    /// late acknowledgement of a ping does not close the connection as long as data keeps arriving.
     counts_progress: bool,
     tls: Option<ClientTls>,
-    /// Held while connecting, so that concurrent calls share one connection attempt.
+    /// Lock that a call holds while it opens the connection, so that concurrent calls share one connection attempt.
     dialing: tokio::sync::Mutex<()>,
     state: Mutex<ChannelState>,
 }
@@ -45,7 +46,7 @@ struct ChannelInner {
 #[derive(Default)]
 struct ChannelState {
     connection: Option<ClientConnection>,
-    /// Number of connection attempts so far. It also identifies the current connection.
+    /// Number of connection attempts so far. The value also serves as the sequence number of the current connection.
     dials: u64,
     /// Error of the last connection attempt, if it failed.
     failure: Option<Status>,
@@ -94,8 +95,9 @@ impl Channel {
         Channel::with_progress(addresses, options, false, tls)
     }
 
-    /// Creates a channel like [`Channel::to_any`], with a choice of keepalive rule. If `counts_progress` is set, any
-    /// received byte keeps the connection alive, even if a ping acknowledgement is late.
+    /// Creates a channel in the same way as [`Channel::to_any`], but lets the caller choose how keepalive works. If
+    /// `counts_progress` is true, any received data counts as proof that the connection is alive, even if the
+    /// acknowledgement of a ping is late.
     pub(crate) fn with_progress(
         addresses: Vec<String>,
         options: ChannelOptions,
@@ -214,8 +216,8 @@ impl ChannelInner {
         Ok(select_ok(dials).await?.0)
     }
 
-    /// Stops sending new requests on the connection with sequence number `dial`, because it accepts no more. Calls in
-    /// flight on it continue.
+    /// Stops using a connection for new requests, because that connection no longer accepts any. `dial` is the sequence
+    /// number that identifies the connection. Calls that are already in flight on the connection continue.
     fn discard(&self, dial: u64) {
         let mut state = self.state();
         if state.dials == dial {
@@ -223,8 +225,8 @@ impl ChannelInner {
         }
     }
 
-    /// Adds the scheme and authority that HTTP/2 requires to a URI from tonic, which has only a path. Any address of
-    /// the server works as the authority.
+    /// Turns a URI from tonic, which consists only of a path, into the absolute URI that HTTP/2 requires, by adding a
+    /// scheme and an authority. If the server has several addresses, any of them can serve as the authority.
     fn absolute_uri(&self, uri: &http::Uri) -> Result<http::Uri, Status> {
         let path = uri
             .path_and_query()

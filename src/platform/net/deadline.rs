@@ -3,16 +3,18 @@
 use std::time::Duration;
 use tonic::Status;
 
-/// Extra time that [`with_deadline`] waits beyond its deadline, so that the channel's own timeout fires first. Only the
-/// channel knows whether the request was sent. The margin is needed because the channel reads its deadline from the
-/// `grpc-timeout` header, which is truncated to eight digits, so the two deadlines never match exactly.
+/// Extra time that [`with_deadline`] waits after its deadline, so that the channel's own timeout fires first. The
+/// channel's error is preferable, because only the channel knows whether the request was sent.
+///
+/// Without this margin, either timeout could fire first, because the two deadlines never match exactly. The channel
+/// reads its deadline from the `grpc-timeout` header, whose value is cut to eight digits.
 const SLACK: Duration = Duration::from_millis(20);
 
 /// Status message for a call whose deadline expired on the server.
 const SERVER_DEADLINE: &str = "the call's deadline passed at the server";
 
-/// Parses the `grpc-timeout` header, which has at most eight digits and a unit. Returns `None` if the header is missing
-/// or malformed, which the gRPC specification allows a server to ignore.
+/// Parses the `grpc-timeout` header, whose value consists of at most eight digits followed by a unit. Returns `None` if
+/// the header is missing or malformed. The gRPC specification allows a server to ignore a malformed value.
 pub fn grpc_timeout(headers: &http::HeaderMap) -> Option<Duration> {
     let value = headers.get("grpc-timeout")?.to_str().ok()?;
     let (digits, unit) = value.split_at_checked(value.len().checked_sub(1)?)?;
@@ -32,10 +34,12 @@ pub fn grpc_timeout(headers: &http::HeaderMap) -> Option<Duration> {
     }
 }
 
-/// Server-side axum middleware that drops the handler when the call's `grpc-timeout` expires.
+/// Server-side axum middleware that enforces the `grpc-timeout` of a call. When the timeout expires, the middleware
+/// drops the future of the call's handler.
 ///
-/// Work that the handler has already started elsewhere continues. For a streaming response, the timeout applies only
-/// until the response headers are sent. After that, the client enforces it by resetting the stream.
+/// Work that the handler has already passed to other tasks continues. For a streaming response, the middleware enforces
+/// the timeout only until the response headers are sent. After that, the client enforces the timeout by resetting the
+/// stream.
 pub async fn deadline(
     request: axum::extract::Request,
     next: axum::middleware::Next,
@@ -49,12 +53,12 @@ pub async fn deadline(
     }
 }
 
-/// Makes a client call with the timeout `limit`. The timeout covers the whole call, including the response body and
-/// trailers, and is also sent to the server.
+/// Makes a gRPC client call that times out after `limit`. The timeout covers the whole call, including the response
+/// body and the trailers. The timeout is also sent to the server.
 ///
 /// # Errors
-/// Returns the call's own error, or `DeadlineExceeded`. After a timeout the request may still be executed, unless
-/// [`super::is_unsent`] returns true.
+/// Returns the call's own error, or `DeadlineExceeded`. After a timeout, the server may still execute the request,
+/// unless [`super::is_unsent`] returns true for the error.
 pub async fn with_deadline<T, R, F>(
     limit: Duration,
     message: T,

@@ -19,8 +19,9 @@ use tonic::body::Body;
 pub struct ChannelOptions {
     /// Timeout for establishing a connection. Default 1 s.
     pub connect_timeout: Duration,
-    /// Keepalive pings to the server, which are also sent while the connection is idle. The default is a ping after 2 s
-    /// of silence, with a 2 s timeout. `None` disables pings, so a call caught in a partition waits for its deadline.
+    /// Settings for the keepalive pings that the client sends to the server. Pings are also sent while no call is open.
+    /// By default, the client sends a ping after 2 s of silence and waits 2 s for the acknowledgement. `None` disables
+    /// pings. A call that is cut off by a network partition then waits until its deadline.
     pub keepalive: Option<Keepalive>,
 }
 

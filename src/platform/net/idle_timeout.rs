@@ -11,9 +11,11 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::Instant;
 
-/// Factor by which the HTTP/2 ping timeout is lengthened when the idle timeout detects broken connections instead. The
-/// ping timeout is still needed as a fallback: when h2 cannot write a ping acknowledgement of its own, it stops
-/// reading, and the idle timeout is checked only during reads.
+/// Factor by which the HTTP/2 ping timeout is multiplied on a connection that has an idle timeout. On such a
+/// connection, the idle timeout normally detects a failure, and the ping timeout is only a fallback.
+///
+/// The fallback is needed because the idle timeout is checked only during reads. h2 stops reading while it is unable to
+/// write its acknowledgement of a ping from the other side.
 const PING_TIMEOUT_FACTOR: u32 = 100;
 
 /// A stream whose reads fail once no byte has arrived for a given time.
@@ -25,13 +27,15 @@ pub(super) struct IdleTimeoutStream<S> {
 struct IdleDeadline {
     limit: Duration,
     last_read: Instant,
-    /// Timer for the idle timeout. It is reset only when it fires, which is cheaper than resetting it at every read.
+    /// Timer for the idle timeout. Resetting the timer after every read would be costly. Instead it is left to fire,
+    /// and is only then moved to the new deadline.
     timer: SingleTimerSleep,
 }
 
 impl<S> IdleTimeoutStream<S> {
-    /// Wraps `stream`. If `counts_progress` is set, reads fail once no byte has arrived for the interval plus the
-    /// timeout of `keepalive`. Also returns the ping settings that HTTP/2 should use on this stream.
+    /// Wraps `stream`. If `counts_progress` is true, the wrapper enforces an idle timeout: reads fail once no byte has
+    /// arrived for `keepalive.interval + keepalive.timeout`. Returns the wrapped stream, and the keepalive settings
+    /// that HTTP/2 should use for its pings on that stream.
     pub(super) fn new(
         stream: S,
         keepalive: Option<Keepalive>,

@@ -5,10 +5,13 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-/// A stream wrapper that skips a flush if nothing was written since the last one.
+/// A stream wrapper that filters out unnecessary flushes. It passes a flush on to the inner stream only if something
+/// has been written since the previous flush.
 ///
-/// The simulated TCP stream sends a message on every flush, even an empty one, and h2 flushes whenever it is woken, so
-/// two peers would wake each other forever. A real TCP stream ignores flushes, so the wrapper has no effect on it.
+/// The wrapper exists for simulations. The simulated TCP stream sends a message on every flush, even if there is no
+/// data, and that message wakes the other end. h2 flushes each time it is woken. Without the wrapper, the two ends of a
+/// connection would therefore wake each other forever. A real TCP stream ignores flushes, so the wrapper makes no
+/// difference there.
 #[derive(Debug)]
 pub struct FlushFilterStream<S> {
     stream: S,

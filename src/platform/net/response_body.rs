@@ -6,8 +6,9 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 use tonic::Status;
 
-/// The response body of a [`super::Channel`]. If the connection breaks while the body is being read, the error is
-/// `Unavailable`, as it is for a break before the response arrives. tonic itself would report `Unknown`.
+/// The response body of a call made through a [`super::Channel`]. If the connection breaks while the body is being
+/// read, this type reports the gRPC code `Unavailable`. That is the same code as for a connection that breaks before
+/// the response arrives. Without this type, tonic would report `Unknown`.
 #[derive(Debug)]
 pub struct ResponseBody(Incoming);
 
@@ -39,8 +40,8 @@ impl Body for ResponseBody {
     }
 }
 
-/// Returns the status for a call whose connection broke after the request was handed to it. The request may have been
-/// executed.
+/// Returns the gRPC status for a call whose connection broke after the request had been handed to the connection. The
+/// server may or may not have executed the request.
 pub(super) fn connection_lost(error: &hyper::Error) -> Status {
     let mut text = format!("connection lost: {error}");
     if let Some(cause) = std::error::Error::source(error) {

@@ -21,13 +21,13 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio::sync::{mpsc, watch};
 
-/// Default limit on concurrent calls per connection.
+/// Default limit on the number of concurrent calls per connection.
 ///
-/// hyper's default of 200 is too low for watchers that share a connection. The limit cannot be arbitrarily high,
-/// because each open call costs memory before the client has authenticated.
+/// hyper's default of 200 is too low for a client that runs many watches over one connection. The limit cannot be
+/// arbitrarily high, because each open call uses memory even before the client has authenticated.
 ///
-/// This is also the number of calls that a client may cancel at once. By default, h2 treats more than 20 cancellations
-/// as an attack and closes the connection with all its other calls.
+/// The same value also limits how many calls a client may cancel at once. By default, h2 treats more than 20
+/// cancellations as an attack, and closes the connection with all its other calls.
 pub const MAX_CONCURRENT_STREAMS: u32 = 1_000;
 
 /// Time that open calls get to finish when the server shuts down, before their connections are closed.
@@ -36,8 +36,9 @@ pub const SHUTDOWN_GRACE: Duration = Duration::from_secs(5);
 /// Default of [`ServeOptions::handshake_timeout`].
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Timeout for the headers of an HTTP/1.1 request, including the idle time before them. It exceeds the common polling
-/// interval of one minute, so that a polling client need not reconnect for each request.
+/// Timeout for receiving the headers of an HTTP/1.1 request. It includes the time for which the connection is idle
+/// before the request. Many clients poll once per minute. The timeout is longer than that, so that such a client can
+/// keep using one connection.
 const HEADER_READ_TIMEOUT: Duration = Duration::from_secs(75);
 
 /// Maximum size in bytes of the headers of an HTTP/1.1 request. It leaves room for long JWTs.
@@ -53,17 +54,20 @@ pub struct ServeOptions {
     pub tls: Option<ServerTls>,
     /// Maximum number of concurrent calls per connection. Further calls wait at the client.
     pub calls_max: u32,
-    /// Keepalive pings to clients. With `None`, the server never notices a client that disappears silently.
+    /// Settings for the keepalive pings that the server sends to clients. `None` disables pings. The server then never
+    /// notices a client that disappears without closing its connection.
     pub keepalive: Option<Keepalive>,
-    /// Whether keepalive treats any received byte as proof that the connection is alive. On a slow network link, a ping
-    /// acknowledgement may arrive late because it queues behind data.
+    /// Whether keepalive counts progress, that is, any data received from the client, as proof that the connection is
+    /// alive. If true, a late acknowledgement of a ping does not close the connection as long as data keeps arriving.
+    /// This matters on a slow network link, where the acknowledgement can queue behind other data.
     pub counts_progress: bool,
-    /// Time limit for the TLS handshake. The same limit applies separately to the wait for the client's first HTTP
-    /// bytes. Default 5 s.
+    /// Time limit for the TLS handshake. The default is 5 s. The server also waits at most this long for the client's
+    /// first HTTP bytes. The two waits are timed separately.
     pub handshake_timeout: Duration,
     /// HTTP/2 flow-control window per call, in bytes. Default 1 MiB. The connection window is four times as large.
     pub window_bytes: u32,
-    /// Largest HTTP/2 frame accepted, 16 384 (default) to 16 777 215 bytes.
+    /// Size of the largest HTTP/2 frame that the server accepts, in bytes. The value must be between 16,384 and
+    /// 16,777,215. The default is 16,384.
     pub max_frame_bytes: u32,
     /// Router for HTTP/1.1 requests. With `None`, HTTP/1.1 connections are closed.
     pub http1: Option<axum::Router>,
@@ -103,8 +107,9 @@ pub async fn serve(
     connections.shut_down().await;
 }
 
-/// Serves like [`serve`], but returns the listener after the shutdown, so that another server can take it over. Clients
-/// that connect in between wait in the accept queue for that server.
+/// Serves connections in the same way as [`serve`], but returns the listener after the shutdown, so that a second
+/// server can take it over. A client that connects before the second server has started waits in the listener's accept
+/// queue.
 pub async fn serve_for_now(
     listener: Listener,
     app: axum::Router,
@@ -116,7 +121,7 @@ pub async fn serve_for_now(
     listener
 }
 
-/// The open connections of a listener that has stopped accepting.
+/// The connections that are still open after their listener has stopped accepting new ones.
 struct OpenConnections {
     drain: WatchedValueSetter<bool>,
     open: mpsc::Sender<()>,
@@ -255,9 +260,10 @@ enum ConnectionError {
 /// Default of [`ServeOptions::window_bytes`].
 const WINDOW_BYTES: u32 = 1 << 20;
 
-/// Size of the connection's HTTP/2 flow-control window, as a multiple of the window per call. The connection's window
-/// also determines how many small messages h2 lets a client queue. By default that is about 8,000, so that a client can
-/// renew thousands of leases at once.
+/// Ratio between the HTTP/2 flow-control window of a whole connection and the flow-control window of a single call.
+///
+/// The size of the connection's window also determines how many small messages h2 lets a client queue. With the default
+/// settings, a client can queue about 8,000 messages, which allows it to renew thousands of leases at once.
 const WINDOWS_PER_CONNECTION: u32 = 4;
 
 async fn serve_connection(
@@ -320,9 +326,9 @@ fn http2_builder(
     builder
 }
 
-/// Drives a connection until it ends. Once `drain` is `true`, the connection shuts down gracefully: open calls
-/// continue, but no new requests are accepted. Once the writing half of `drain` is dropped, the connection is closed
-/// immediately.
+/// Runs a connection until it ends. The server controls the shutdown through `drain`. When `drain` becomes `true`, the
+/// connection shuts down gracefully: open calls continue, but no new requests are accepted. When the server drops the
+/// setter of `drain`, the connection is closed immediately.
 async fn until_drained<C: Future<Output = hyper::Result<()>>>(
     mut connection: Pin<&mut C>,
     shut_down: impl FnOnce(Pin<&mut C>),

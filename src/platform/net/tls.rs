@@ -23,7 +23,7 @@ use x509_cert::der::asn1::{PrintableStringRef, Utf8StringRef};
 
 /// ALPN protocol id of HTTP/2, which members and gRPC clients use.
 const HTTP_2: &[u8] = b"h2";
-/// ALPN protocol id of HTTP/1.1, which all other clients use.
+/// ALPN protocol id of HTTP/1.1. It is used by clients that do not speak HTTP/2.
 const HTTP_1: &[u8] = b"http/1.1";
 
 /// Object identifier of the common name (CN) in a certificate's subject.
@@ -46,15 +46,16 @@ fn file_error(path: &Path, cause: impl Display) -> TlsError {
     TlsError(format!("{}: {cause}", path.display()))
 }
 
-/// Paths of the PEM files, and the protocol settings, for one side of a TLS connection.
+/// The TLS settings for one side of a connection: the paths of the PEM files, and the allowed protocol versions and
+/// cipher suites.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TlsFiles {
     /// Path of the certificate file, which may also hold intermediate certificates after the certificate itself.
     pub certificate: PathBuf,
     /// Path of the certificate's private key.
     pub key: PathBuf,
-    /// Path of the CA certificates that verify the other side. A server without them does not request a client
-    /// certificate.
+    /// Path of the file with the CA certificates that are used to verify the other side of the connection. If this is
+    /// `None` on a server, the server does not ask clients for a certificate.
     pub authority: Option<PathBuf>,
     /// The allowed TLS versions and cipher suites.
     pub rules: TlsRules,
@@ -192,8 +193,9 @@ impl TlsMaterial {
     }
 }
 
-/// Converts an error from building a certificate verifier into a `TlsError`. The message names the path `revoked` if a
-/// certificate revocation list is invalid, and the certificate file `error_path` otherwise.
+/// Converts an error from building a certificate verifier into a `TlsError` whose message names the faulty file. If the
+/// error is an invalid certificate revocation list, the message names the file at `revoked`. For any other error, it
+/// names the certificate file at `error_path`.
 fn verifier_error(cause: VerifierBuilderError, revoked: &Path, error_path: &Path) -> TlsError {
     match &cause {
         VerifierBuilderError::InvalidCrl(_) => file_error(
@@ -206,15 +208,16 @@ fn verifier_error(cause: VerifierBuilderError, revoked: &Path, error_path: &Path
     }
 }
 
-/// In-memory PEM data that replaces [`TlsFiles`] in a simulation, which reads no files.
+/// Certificates and a key in PEM format, held in memory. A simulation reads no real files, so it uses this type instead
+/// of [`TlsFiles`].
 #[cfg(simulated)]
 #[derive(Clone, Copy)]
 pub struct TlsPemData {
-    /// The certificate.
+    /// The certificate, in PEM format.
     pub certificate: &'static [u8],
     /// The private key of the certificate.
     pub key: &'static [u8],
-    /// The CA certificates that verify the other side.
+    /// The CA certificates, in PEM format, that are used to verify the other side of the connection.
     pub authority: &'static [u8],
 }
 
@@ -267,7 +270,8 @@ fn load_roots(path: &Path) -> Result<RootCertStore, TlsError> {
     Ok(roots)
 }
 
-/// A verifier that accepts any server certificate, provided that the server holds its private key.
+/// A certificate verifier that accepts any server certificate. It checks only that the server holds the private key of
+/// that certificate.
 #[derive(Debug)]
 struct AcceptAnyServerCert(Arc<CryptoProvider>);
 
@@ -308,10 +312,12 @@ impl ServerCertVerifier for AcceptAnyServerCert {
     }
 }
 
-/// A function that builds a TLS configuration from the current contents of its files.
+/// A function that reads the certificate and key files again and builds a TLS configuration from their current
+/// contents.
 type ConfigLoader<C> = Box<dyn Fn() -> Result<C, TlsError> + Send + Sync>;
 
-/// A TLS configuration that is reloaded for every connection, with the last valid one as a fallback.
+/// A TLS configuration that is reloaded from its files for every new connection. If a reload fails, the last valid
+/// configuration is used.
 struct ReloadingTlsConfig<C> {
     loader: ConfigLoader<C>,
     last_valid: Mutex<Arc<C>>,
@@ -326,8 +332,8 @@ impl<C> ReloadingTlsConfig<C> {
         })
     }
 
-    /// Reloads the configuration. Returns the last valid one if that fails, for example while the files are being
-    /// replaced.
+    /// Reloads the TLS configuration from its files and returns it. If reloading fails, for example because the files
+    /// are just being replaced, returns the last valid configuration instead.
     fn current(&self) -> Arc<C> {
         let loaded = (self.loader)();
         let mut last = self
@@ -357,8 +363,9 @@ impl ServerTls {
         ServerTls::load_checked(files, None)
     }
 
-    /// Loads the configuration from `files`. The server rejects client certificates that are listed in the CRL file
-    /// `revoked`.
+    /// Loads the server's TLS configuration from `files`, with a check for revoked certificates. `revoked` is the
+    /// optional path of a certificate revocation list (CRL). The server rejects any client certificate that is in that
+    /// list.
     ///
     /// # Errors
     /// Returns a [`TlsError`] that names the unusable file.
@@ -398,8 +405,9 @@ impl ClientTls {
         ClientTls::load_checked(files, None)
     }
 
-    /// Loads the configuration from `files`. The client rejects server certificates that are listed in the CRL file
-    /// `revoked`.
+    /// Loads the client's TLS configuration from `files`, with a check for revoked certificates. `revoked` is the
+    /// optional path of a certificate revocation list (CRL). The client rejects any server certificate that is in that
+    /// list.
     ///
     /// # Errors
     /// Returns a [`TlsError`] that names the unusable file.
@@ -435,8 +443,8 @@ impl ClientTls {
         ReloadingTlsConfig::load(loader).map(|loaded| ClientTls(Arc::new(loaded)))
     }
 
-    /// Builds the configuration of a simulated client, or of a simulated member dialling its peers, from in-memory PEM
-    /// data.
+    /// Builds a client-side TLS configuration from PEM data that is held in memory. Simulated clients use it, and so do
+    /// simulated members when they connect to their peers.
     ///
     /// # Errors
     /// Returns a [`TlsError`] if the data is invalid.

@@ -5,21 +5,22 @@ use rustls::version::{TLS12, TLS13};
 use rustls::{SupportedCipherSuite, SupportedProtocolVersion};
 use std::sync::Arc;
 
-/// The allowed TLS versions and cipher suites. The default allows everything that rustls supports, none of which is
-/// weak.
+/// The allowed TLS versions and cipher suites. The default allows all versions and suites that rustls supports. This is
+/// safe, because rustls supports no weak ones.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TlsRules {
     /// Whether TLS 1.2 is disabled.
     pub without_1_2: bool,
     /// Whether TLS 1.3 is disabled.
     pub without_1_3: bool,
-    /// The allowed TLS 1.2 cipher suites, by their standard names. An empty list allows all of them. As in Go, the TLS
-    /// 1.3 suites are always allowed.
+    /// The allowed TLS 1.2 cipher suites, by their standard names. An empty list allows all TLS 1.2 suites. The list
+    /// does not affect TLS 1.3, whose suites are always allowed, as in Go's TLS library.
     pub suites: Vec<String>,
 }
 
 impl TlsRules {
-    /// Returns whether the list of suites is empty or `provider` supports at least one of them.
+    /// Returns true if `provider` supports at least one of the configured cipher suites. Also returns true if no cipher
+    /// suites are configured.
     pub(super) fn is_supported_by(&self, provider: &CryptoProvider) -> bool {
         let known = |suite: &SupportedCipherSuite| self.lists_suite(suite);
         self.suites.is_empty() || provider.cipher_suites.iter().any(known)

@@ -13,7 +13,7 @@ pub fn is_unsent(status: &Status) -> bool {
     std::error::Error::source(status).is_some_and(|source| source.is::<UnsentMarker>())
 }
 
-/// Returns a copy of `status` that is marked as never sent.
+/// Returns a copy of the error `status` with a marker which says that the request was never sent.
 pub(super) fn mark_unsent(status: &Status) -> Status {
     let mut marked = Status::new(status.code(), format!("{UNSENT}{}", status.message()));
     marked.set_source(Arc::new(UnsentMarker));

@@ -9,7 +9,7 @@ use tokio::time::Instant;
 
 const BLOCK: usize = 4_096;
 
-/// Opens a disk and durably writes one block filled with the byte 7.
+/// Opens the database file on `sim` and writes one block in which every byte is 7. Waits until that block is durable.
 async fn one_block(sim: &SimDisk) -> (Disk, DiskFile) {
     let disk = Disk::simulated(sim.clone());
     let backend = disk.backend().unwrap();

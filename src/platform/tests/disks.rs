@@ -14,13 +14,15 @@ fn byte(backend: &DiskFile, block: u64) -> u8 {
     out[0]
 }
 
-/// Returns the byte offset of test block number `block`. Block 0 comes after a non-zero header, because a database file
-/// that starts with zeros would be emptied on open as incompletely created.
+/// Returns the byte offset of the test block with the number `block`. The test file starts with a header that is not
+/// zero, and block 0 follows that header. Without the header, the file would start with zeros. Opening it would then
+/// empty it, because it would look like a database whose creation was interrupted.
 fn offset(block: u64) -> u64 {
     (block + 1) * BLOCK as u64
 }
 
-/// Opens a disk with a header and four zeroed blocks, all durable.
+/// Opens the database file on `sim` and fills it with a header followed by four blocks of zeros. Waits until this
+/// content is durable.
 async fn four_blocks(sim: &SimDisk) -> (Disk, DiskFile) {
     let disk = Disk::simulated(sim.clone());
     let backend = disk.backend().unwrap();

@@ -17,7 +17,8 @@ pub(super) const PINGS: Keepalive = Keepalive {
     timeout: Duration::from_millis(500),
 };
 
-/// Time within which keepalive must detect a broken connection: interval plus timeout plus some latency.
+/// Time within which keepalive pings must detect a broken connection. It is the sum of the ping interval, the ping
+/// timeout and a margin for network latency.
 pub(super) const DETECTION_TIME: Duration = Duration::from_millis(1_100);
 
 /// Runs `test` in a simulation whose network drops the fraction `loss` of all packets.
@@ -34,8 +35,8 @@ where
     super::simulate(seed, config, Some(("client", "10.0.0.9")), test)
 }
 
-/// A simulated server that a test can kill, restart and partition. It runs the test gRPC service and exposes that
-/// service's handler counts.
+/// A simulated server that a test can kill, restart or cut off from the network. It runs the test gRPC service. A test
+/// can read how many RPC handlers of that service have started, finished or been cancelled.
 pub(super) struct TestServer {
     pub(super) probe: CountingTestService,
     pub(super) node: NodeHandle,

@@ -10,7 +10,8 @@ use tonic::{Request, Response, Status, Streaming};
 pub(super) use pb::Item;
 pub(super) use pb::probe_client::ProbeClient;
 
-/// Test service that counts its started, finished and cancelled handlers. Clones share the counters.
+/// A gRPC service for tests. It counts how many of its RPC handlers have started, finished and been cancelled. Clones
+/// share the counters.
 #[derive(Clone, Default)]
 pub(super) struct CountingTestService(Arc<RpcHandlerCounts>);
 

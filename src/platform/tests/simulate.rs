@@ -9,8 +9,8 @@ use std::time::Duration;
 /// Virtual time after which a test counts as hung.
 const TIME_LIMIT: Duration = Duration::from_secs(3_600);
 
-/// A type-erased test future. Without the type erasure, the generic code of the simulated runtime would be compiled
-/// again for each test.
+/// The future of a test, as a boxed trait object. If each test had its own future type, the generic code of the
+/// simulated runtime would be compiled once per test.
 type TestFuture = Pin<Box<dyn Future<Output = ()> + Send>>;
 
 /// Runs `test` in a new simulation and returns its result. Each simulation runs on a fresh thread, because an earlier

@@ -12,15 +12,17 @@ const ROWS: TableDefinition<u64, &[u8]> = TableDefinition::new("rows");
 const BOOTS: u64 = 4;
 const COMMITS_MAX: u64 = 40;
 
-/// The point at which the test treats a row as acknowledged.
+/// Selects when the crash test treats a written row as acknowledged: before or after the row has become durable.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum RowAckPolicy {
     AfterDurable,
-    /// Acknowledges rows before their sync is durable. This is a deliberate bug that the test must detect.
+    /// Acknowledges each row before the row has become durable. This is a deliberate bug, which the crash test must
+    /// detect.
     BeforeDurable,
 }
 
-/// The rows that the database must, or may, contain after a crash.
+/// The rows that the test expects in the database after a crash. Acknowledged rows must be present. Rows whose commit
+/// was still in progress may be present or missing.
 #[derive(Default)]
 struct ExpectedRows {
     acknowledged: BTreeMap<u64, Vec<u8>>,
@@ -44,8 +46,8 @@ impl ExpectedRows {
         self.acknowledged.extend(self.in_flight.drain(..));
     }
 
-    /// Checks the `rows` recovered after a crash against the expected ones. From then on, all recovered rows count as
-    /// acknowledged.
+    /// Compares the `rows` that the database contains after a crash with the expected rows. Afterwards, every row in
+    /// `rows` is treated as acknowledged, so it must survive all later crashes.
     fn check(&mut self, rows: BTreeMap<u64, Vec<u8>>, outcome: &mut CrashTestOutcome) {
         for (row, data) in &self.acknowledged {
             match rows.get(row) {

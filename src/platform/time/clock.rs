@@ -28,16 +28,17 @@ enum ClockSource {
 }
 
 impl Clock {
-    /// Returns the system clock. In a simulation, it shows the virtual time without offset or drift. Its monotonic time
-    /// starts at zero.
+    /// Returns a clock that reads the operating system's time. In a simulation, it reads the virtual time instead,
+    /// without any offset or drift. The monotonic time of the returned clock starts at zero.
     pub fn system() -> Clock {
         Clock {
             start: ClockSource::System(Instant::now()),
         }
     }
 
-    /// Returns a clock for one run of a simulated member, with the offset and drift of `clock`. The returned clock's
-    /// monotonic time starts at zero. `clock` itself is kept across restarts of the member.
+    /// Returns the clock that a simulated member uses from one start until it stops. The returned clock takes its
+    /// offset and drift from `clock`, and its monotonic time starts at zero. The simulation keeps `clock` when the
+    /// member restarts.
     #[cfg(simulated)]
     pub fn simulated(clock: SimClock) -> Clock {
         let start = clock.elapsed();

@@ -5,15 +5,16 @@ use std::time::{Duration, Instant, SystemTime};
 
 const PPM: i128 = 1_000_000;
 
-/// Handle through which the simulation controls a member's clock. The clock starts out exact and survives restarts of
-/// the member. Clones refer to the same clock.
+/// Handle through which the simulation controls the clock of one member. At first the clock has no offset and no drift.
+/// The clock keeps its state when the member restarts. Clones refer to the same clock.
 #[derive(Clone, Debug, Default)]
 pub struct SimClock(Arc<Mutex<SimClockState>>);
 
 #[derive(Debug, Default)]
 struct SimClockState {
-    /// Reference point from which the clock's time is computed: the moment at which the drift last changed. It is first
-    /// set when the clock is first read, which must happen inside the simulation.
+    /// Reference point from which the current time of this clock is computed. It is the moment at which the drift rate
+    /// was last changed. The field is `None` until the clock is read for the first time, and that first read must
+    /// happen inside the simulation.
     anchor: Option<ClockDriftOrigin>,
     offset_ms: i64,
     drift_ppm: i64,
@@ -21,11 +22,12 @@ struct SimClockState {
 
 #[derive(Clone, Copy, Debug)]
 struct ClockDriftOrigin {
-    /// The simulation's virtual time at the moment when the drift last changed.
+    /// The simulation's virtual time at the moment when this clock's drift rate was last changed.
     exact: Instant,
-    /// Time that had elapsed on this drifting clock when the drift last changed.
+    /// Time that had elapsed on this clock, including its drift, at the moment when the drift rate was last changed.
     elapsed: Duration,
-    /// The simulation's wall-clock time, without offset or drift, when this clock was first read.
+    /// The simulation's true wall-clock time at the moment when this clock was first read. The value does not include
+    /// this clock's offset or drift.
     began: SystemTime,
 }
 
@@ -41,8 +43,8 @@ impl SimClock {
         self.state().offset_ms = offset_ms;
     }
 
-    /// Sets the drift in parts per million; positive values make the clock run fast. At -1 000 000 and below the clock
-    /// stops, because it never runs backwards.
+    /// Sets the drift of the clock in parts per million. A positive value makes the clock run fast, and a negative
+    /// value makes it run slow. At -1,000,000 or below, the clock stands still; it never runs backwards.
     pub fn set_drift_ppm(&self, drift_ppm: i64) {
         let mut state = self.state();
         if let Some(anchor) = state.anchor {
@@ -57,8 +59,9 @@ impl SimClock {
         state.drift_ppm = drift_ppm;
     }
 
-    /// Returns this clock's deviation from the simulation's true time, as a pair: how far the wall clock is ahead, in
-    /// microseconds, and the drift, in parts per million.
+    /// Returns the error of this clock, that is, how much it deviates from the simulation's true time. The first value
+    /// says how far the wall clock is ahead, in microseconds; it is negative if the clock is behind. The second value
+    /// is the drift rate, in parts per million.
     pub fn error(&self) -> (i64, i64) {
         let (shown, exact) = (self.wall(), SystemTime::now());
         let micros = |time: Duration| i64::try_from(time.as_micros()).unwrap_or(i64::MAX);

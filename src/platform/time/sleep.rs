@@ -5,11 +5,13 @@ use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// A wrapper for tokio's `sleep` that registers only one timer per deadline. The simulated `sleep` registers a new
-/// timer on every poll. That is costly, because connections and the event loop poll their sleeps for every message.
+/// A wrapper for tokio's `sleep` that registers only one timer, however often it is polled before its deadline. The
+/// `sleep` of the simulated tokio registers a new timer on every poll. That is costly, because connections and the
+/// event loop poll their sleeps each time they handle a message.
 pub(crate) struct SingleTimerSleep {
     inner: Pin<Box<tokio::time::Sleep>>,
-    /// The waker for which a simulated timer is already registered.
+    /// The waker of the task that is waiting for this sleep, if a simulated timer has already been registered for that
+    /// waker.
     waiting: Option<Waker>,
 }
 

@@ -3,12 +3,13 @@
 /// A top-level key of the configuration file that contains nested keys, such as `peer-transport-security`.
 pub(super) struct ConfigBlock {
     key: &'static str,
-    /// Pairs of a nested key and the flag that it sets.
+    /// The keys that may appear inside this block of the configuration file. Each element is a pair of a YAML key and
+    /// the name of the flag that the key sets.
     flags: &'static [(&'static str, &'static str)],
 }
 
-/// All nested blocks of the configuration file. If two blocks can set the same flag, error messages name the first
-/// block.
+/// All blocks of the configuration file that contain nested keys, such as `peer-transport-security`. Some flags can be
+/// set in two blocks. For such a flag, error messages name the block that comes first in this list.
 const BLOCKS: [ConfigBlock; 4] = [
     ConfigBlock {
         key: "peer-transport-security",
@@ -72,16 +73,17 @@ pub(super) fn find(key: &str) -> Option<&'static ConfigBlock> {
     BLOCKS.iter().find(|block| block.key == key)
 }
 
-/// Returns the name of the configuration block in which the flag `name` must be nested, or `None` if it is a top-level
-/// flag. etcd does not read a block's flags at the top level.
+/// Returns the name of the YAML block, such as `peer-transport-security`, inside which the flag `name` must be set in a
+/// configuration file. Returns `None` if the flag belongs at the top level of the file. etcd does not read a flag from
+/// the top level if the flag belongs in a block.
 pub(super) fn containing_block(name: &str) -> Option<&'static str> {
     let contains_flag = |block: &&ConfigBlock| block.flags.iter().any(|(_, flag)| *flag == name);
     BLOCKS.iter().find(contains_flag).map(|block| block.key)
 }
 
 impl ConfigBlock {
-    /// Returns the flag that the nested YAML `key` sets in this block. The flag's own name is also accepted as a key,
-    /// because some etcd guides write it that way.
+    /// Returns the name of the flag that the YAML `key` sets when it appears inside this block. The full name of the
+    /// flag is also accepted as `key`, because some etcd guides use that form.
     pub(super) fn flag(&self, key: &str) -> Option<&'static str> {
         let is_match = |(known, flag): &&(&str, &str)| *known == key || *flag == key;
         let known = self.flags.iter().find(is_match);

@@ -40,8 +40,9 @@ pub(crate) fn read(path: &Path) -> Result<Vec<FlagInput>, String> {
     Ok(given)
 }
 
-/// Returns the default value of `advertise-client-urls` if the file sets `listen-client-urls` without it. etcd rejects
-/// that combination on the command line, but accepts it in a configuration file.
+/// Returns a default value for `advertise-client-urls` if the configuration file sets `listen-client-urls` but does not
+/// set `advertise-client-urls`. Returns `None` otherwise. This follows etcd, which accepts that combination in a
+/// configuration file although it rejects it on the command line.
 fn default_advertise_urls(given: &[FlagInput]) -> Option<FlagInput> {
     let find = |name: &str| given.iter().find(|given| given.flag.name == name);
     let (listen_urls, name) = (find("listen-client-urls")?, "advertise-client-urls");
@@ -116,7 +117,7 @@ impl ConfigFilePath {
     }
 }
 
-/// Converts a YAML value to the form that the flag has on the command line.
+/// Converts `text`, the value of `flag` in the YAML file, to the syntax that the same value has on the command line.
 fn to_flag_syntax(flag: &FlagDefinition, text: &str) -> String {
     match (flag.value, text.to_lowercase().as_str()) {
         (FlagType::Bool, "yes" | "on") => "true".to_owned(),

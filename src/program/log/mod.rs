@@ -11,8 +11,8 @@ use tracing_subscriber::layer::SubscriberExt as _;
 use tracing_subscriber::util::SubscriberInitExt as _;
 use tracing_subscriber::{Layer as _, fmt};
 
-/// Installs the global logger. Libraries are limited to warnings, because some of them trace the data that they handle,
-/// including passwords.
+/// Installs the global logger. Third-party libraries may log only warnings and errors. At more verbose levels, some of
+/// them would log the data that they handle, including passwords.
 ///
 /// # Errors
 /// Returns a message that names the log file that cannot be opened.

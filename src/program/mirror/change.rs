@@ -5,8 +5,8 @@ use gatehouse::pb::{etcdserverpb as pb, mvccpb};
 use pb::request_op::Request;
 use std::collections::BTreeSet;
 
-/// Maximum size of the keys and values in one transaction, in bytes. It is well below the default request limit of 1.5
-/// MiB.
+/// Maximum total size of the keys and values in one transaction that the mirror writes, in bytes. It is well below 1.5
+/// MiB, the default limit on the size of a request.
 const BYTES_MAX: usize = 1 << 20;
 
 /// A put or delete of one key, to be applied to the destination.
@@ -68,7 +68,8 @@ impl KeyChange {
     }
 }
 
-/// The changes for the next transaction. A transaction may change each key only once.
+/// The key changes that the mirror collects for its next transaction on the destination cluster. A batch holds at most
+/// one change per key, because a transaction may change each key only once.
 pub(super) struct ChangeBatch {
     changes: Vec<KeyChange>,
     keys: BTreeSet<Bytes>,
@@ -77,8 +78,8 @@ pub(super) struct ChangeBatch {
 }
 
 impl ChangeBatch {
-    /// Creates an empty batch. One of the `max_txn_ops` operations is reserved for updating the key that stores the
-    /// mirror's progress.
+    /// Creates an empty batch for a transaction that may have at most `max_txn_ops` operations. The batch accepts one
+    /// change fewer than that, because one operation is needed to update the key that stores the mirror's progress.
     pub(super) fn new(max_txn_ops: usize) -> ChangeBatch {
         ChangeBatch {
             changes: Vec::new(),
@@ -88,8 +89,8 @@ impl ChangeBatch {
         }
     }
 
-    /// Whether all of `changes` fit into the batch. An empty batch takes a single change of any size: the source
-    /// cluster accepted that change, so the destination may accept it too.
+    /// Returns whether all of `changes` fit into the batch. As an exception, a single change of any size fits into an
+    /// empty batch. The source cluster has accepted that change, so the destination cluster may well accept it too.
     pub(super) fn has_room(&self, changes: &[KeyChange]) -> bool {
         let bytes: usize = changes.iter().map(KeyChange::bytes).sum();
         let count = self.changes.len() + changes.len();

@@ -8,8 +8,8 @@ use super::remote::ClusterClient;
 use gatehouse::pb::etcdserverpb as pb;
 use pb::request_op::Request;
 
-/// The destination cluster of a mirror, with the replication progress (position) that was last read from it or written
-/// to it.
+/// The cluster to which a mirror copies keys. This type also remembers the mirror's position (how far it has copied),
+/// as last read from or written to that cluster.
 pub(super) struct MirrorDestination<'a> {
     remote: &'a ClusterClient,
     /// Key in the destination cluster under which the mirror stores its replication progress (position).
@@ -21,8 +21,8 @@ pub(super) struct MirrorDestination<'a> {
 }
 
 impl<'a> MirrorDestination<'a> {
-    /// Opens the destination, and reads the replication progress (position) that earlier runs of the mirror stored
-    /// there under `key`.
+    /// Opens the destination cluster, and reads its key `key`. Earlier runs of the mirror have stored their position
+    /// under that key, that is, how far they have copied the source cluster.
     pub(super) async fn open(
         remote: &'a ClusterClient,
         key: &'a str,
@@ -57,8 +57,9 @@ impl<'a> MirrorDestination<'a> {
         self.position
     }
 
-    /// Applies `changes` and stores the new replication progress `position` in one transaction. Fails if the key that
-    /// stores the progress has changed since this mirror last read or wrote it.
+    /// Applies `changes` to the destination cluster. The same transaction also stores `position`, which records how far
+    /// the mirror has copied. The transaction fails if another writer has changed the key that holds the position since
+    /// this mirror last read or wrote that key.
     pub(super) async fn write(
         &mut self,
         changes: Vec<KeyChange>,
@@ -94,13 +95,15 @@ impl<'a> MirrorDestination<'a> {
         Ok(())
     }
 
-    /// Whether `value` is the JSON form of the replication progress that this mirror last wrote to the destination.
+    /// Returns whether `value` equals the JSON text that this mirror last wrote to the destination cluster to record
+    /// its progress.
     fn is_last_written(&self, value: &[u8]) -> bool {
         let position = self.position;
         position.is_some_and(|position| position.to_json(self.prefix).as_bytes() == value)
     }
 
-    /// Deletes the key that stores the mirror's progress, to clean up after a mirror that could not start.
+    /// Deletes the key in which the mirror stores its progress on the destination cluster. This is used to clean up
+    /// when the mirror has failed to start.
     pub(super) async fn delete_position(&self) -> Result<(), MirrorError> {
         let delete = Request::RequestDeleteRange(pb::DeleteRangeRequest {
             key: self.position_key.to_owned().into(),

@@ -14,7 +14,8 @@ pub(super) enum MirrorError {
 }
 
 impl MirrorError {
-    /// Classifies a gRPC error. `with_endpoint` prefixes a message with the URL of the member that returned the error.
+    /// Converts a gRPC error into a `MirrorError`, according to whether a retry can help. The callback `with_endpoint`
+    /// takes an error message and puts the URL of the member that returned the error in front of it.
     pub(super) fn from_status(
         code: Code,
         text: &str,

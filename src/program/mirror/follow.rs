@@ -19,15 +19,16 @@ use tonic::{Status, Streaming};
 /// wait in the source cluster.
 const BUFFERED_RESPONSES_MAX: usize = 16;
 
-/// Interval at which the mirror queries the source's revision and renews the leases that are due.
+/// Interval between two polls by the mirror. In each poll, the mirror queries the current revision of the source
+/// cluster, and renews the leases that are due for renewal.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// One item of the source's watch stream.
+/// One item from the watch stream on the source cluster: a watch response or an error.
 type WatchResult = Result<pb::WatchResponse, Status>;
 
 impl MirrorSession<'_> {
-    /// Watches the source and copies every change after the source revision in `position` to the destination, until an
-    /// error occurs.
+    /// Watches the source cluster and copies each change to the destination cluster, until an error occurs. Copying
+    /// starts after `position.revision`, the last source revision that has already been copied.
     pub(super) async fn follow(&mut self, mut position: MirrorPosition) -> Result<(), MirrorError> {
         let (requests, watch) = mpsc::channel(1);
         let mut reader = JoinSet::new();
@@ -100,8 +101,10 @@ impl MirrorSession<'_> {
         }
     }
 
-    /// Applies one source transaction that is too large for the destination as several smaller transactions. All but
-    /// the last store the mirror's progress as unfinished, so that an interruption in between is detected.
+    /// Applies one transaction of the source cluster that is too large for the destination cluster, by splitting it
+    /// into several smaller transactions. Each of these, except the last one, also writes an "unfinished" flag into the
+    /// mirror's stored progress. If the mirror is interrupted between two of the transactions, that flag reveals the
+    /// interruption.
     async fn apply_in_parts(
         &mut self,
         changes: Vec<KeyChange>,
@@ -144,7 +147,8 @@ impl MirrorSession<'_> {
     }
 }
 
-/// Reads watch responses into a channel, so that the stream is drained while the destination is being written.
+/// Reads watch responses from the source cluster's `stream` and passes them to `sender`. This keeps the stream flowing
+/// while the mirror is busy writing to the destination cluster.
 async fn forward_responses(
     mut stream: Streaming<pb::WatchResponse>,
     sender: mpsc::Sender<WatchResult>,
@@ -166,8 +170,8 @@ fn watch_request(union: RequestUnion) -> pb::WatchRequest {
     }
 }
 
-/// Groups watch events by revision. Skips events for the keys in which mirrors store their progress, including this
-/// mirror's `position_key`.
+/// Groups watch events by revision. Events for the bookkeeping keys in which mirrors store their progress are left out.
+/// This applies to this mirror's own key, `position_key`, and to the keys of other mirrors.
 fn by_revision(events: Vec<mvccpb::Event>, position_key: &str) -> BTreeMap<i64, Vec<KeyChange>> {
     let mut changes = BTreeMap::new();
     for event in events {

@@ -10,28 +10,31 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// TTL in seconds for a destination lease whose original has already expired or been revoked in the source. The value
-/// matters little, because the deletion of the lease's keys will be mirrored soon.
+/// TTL in seconds that the mirror gives to a lease in the destination cluster if the lease no longer exists in the
+/// source cluster. The exact value matters little. The source has deleted the lease's keys, and the mirror will soon
+/// copy those deletions.
 const FALLBACK_TTL: i64 = 60;
 
-/// Number of times that a lease is renewed within its TTL.
+/// Number of times that the mirror renews a lease during one TTL period of that lease.
 const RENEWALS_PER_TTL: u32 = 3;
 
-/// The leases that the mirror keeps alive in the destination, and the keys attached to them.
+/// The leases that the mirror keeps alive in the destination cluster, together with the keys that are attached to each
+/// lease.
 #[derive(Default)]
 pub(super) struct MirroredLeases {
     /// Lease id of each key that has a lease.
     keys: BTreeMap<Bytes, i64>,
     by_id: BTreeMap<i64, MirroredLease>,
-    /// Whether `keys` lists every mirrored key that has a lease. It is false until the mirror has scanned all keys of
-    /// the source.
+    /// Whether the map `keys` is complete, that is, whether it lists every mirrored key that has a lease. This is false
+    /// until the mirror has scanned all keys of the source cluster.
     pub(super) complete: bool,
 }
 
 #[derive(Default)]
 struct MirroredLease {
     keys: BTreeSet<Bytes>,
-    /// Time of the next renewal, or `None` if the lease is not known to exist in the destination.
+    /// Time at which the mirror must next renew the lease. It is `None` if the mirror does not know that the lease
+    /// exists in the destination cluster.
     due: Option<Instant>,
 }
 
@@ -61,7 +64,8 @@ impl MirroredLeases {
         }
     }
 
-    /// Grants, in the destination, the leases that `changes` refer to.
+    /// Grants every lease that a key in `changes` is attached to. The leases are granted in the destination cluster
+    /// `to`, with the TTL that they have in the source cluster `from`.
     pub(super) async fn grant(
         &mut self,
         from: &ClusterClient,
@@ -86,8 +90,10 @@ impl MirroredLeases {
         Ok(())
     }
 
-    /// Renews the destination's leases that are due, or all of them if `all` is set. If a lease turns out to have
-    /// expired in the destination, it is marked as missing, and the keys that were attached to it are returned.
+    /// Renews the leases in the destination cluster `to` that are due for renewal. If `all` is set, renews every lease.
+    ///
+    /// A lease may turn out to have expired in the destination already. Such a lease is recorded as missing there.
+    /// Returns the keys that were attached to the expired leases.
     pub(super) async fn renew(
         &mut self,
         to: &ClusterClient,

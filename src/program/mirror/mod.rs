@@ -33,7 +33,7 @@ use tokio::time::sleep;
 /// Initial backoff before the mirror retries after an error. It doubles after each attempt that makes no progress.
 const INITIAL_BACKOFF: Duration = Duration::from_millis(100);
 
-/// Maximum number of times that the backoff doubles.
+/// Maximum number of times that the mirror doubles its delay between retries.
 const BACKOFF_DOUBLINGS_MAX: u32 = 6;
 
 /// Runs the mirror until it receives a stop signal or hits a permanent error.

@@ -21,13 +21,14 @@ pub(super) struct RangePager<'a> {
     /// Request for the next page, or `None` after the last page.
     next: Option<pb::RangeRequest>,
     page: VecDeque<mvccpb::KeyValue>,
-    /// Key under which this mirror stores its progress. The pager skips it, as well as the progress keys of other
-    /// mirrors.
+    /// The key under which this mirror saves its progress. The pager omits this key from its results. It also omits the
+    /// progress keys of other mirrors.
     position_key: &'a str,
 }
 
 impl<'a> RangePager<'a> {
-    /// Creates a pager over the key range of the request `first`.
+    /// Creates a pager that reads a key range page by page. `first` is the request for the first page, and it
+    /// determines the key range.
     pub(super) fn new(
         remote: &'a ClusterClient,
         first: pb::RangeRequest,
@@ -73,8 +74,8 @@ impl<'a> RangePager<'a> {
     }
 }
 
-/// Returns the key limit for the next page. It scales the previous `limit` by the size of `page`, so that the next page
-/// has about `PAGE_BYTES` bytes.
+/// Returns the maximum number of keys to request for the next page. `page` is the previous page, which was requested
+/// with `limit`. The limit is scaled up or down so that the next page has about `PAGE_BYTES` bytes.
 fn next_limit(limit: i64, page: &[mvccpb::KeyValue]) -> i64 {
     let bytes: usize = page.iter().map(|kv| kv.key.len() + kv.value.len()).sum();
     let bytes = i64::try_from(bytes).unwrap_or(i64::MAX).max(1);

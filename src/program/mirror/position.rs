@@ -14,18 +14,22 @@ use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 pub(super) struct MirrorPosition {
     /// Id of the source cluster, from which the mirror copies.
     pub(super) cluster: u64,
-    /// Source revision up to which all changes have been copied. If `unfinished` is set, the destination has reached
-    /// this revision only in part.
+    /// The revision of the source cluster up to which the mirror has copied all changes. If `unfinished` is set, the
+    /// copy up to this revision is only partly complete.
     pub(super) revision: i64,
-    /// Whether the destination is partway through a change that takes several transactions: the initial full copy, or
-    /// one very large source revision.
+    /// Whether the mirror has written only part of a change to the destination cluster. Two kinds of change need
+    /// several transactions and so can be unfinished: the initial copy of all keys, and a very large revision of the
+    /// source cluster.
     pub(super) unfinished: bool,
-    /// Hash of the keys that the source wrote at `revision` (see `revision_fingerprint`), or 0 if unknown. It detects a
-    /// source that was restored from a backup and has reached the same revision again with different writes.
+    /// Hash of the keys that the source cluster wrote at `revision`, or 0 if the hash is unknown.
+    /// `revision_fingerprint` computes it.
+    ///
+    /// The mirror uses the hash to detect that the source was restored from a backup. Such a source can reach the same
+    /// revision number again, but with different writes.
     pub(super) fingerprint: u64,
 }
 
-/// Computes an order-independent fingerprint of the keys that one revision wrote.
+/// Computes a hash of the keys that were written in one revision. The hash does not depend on the order of the keys.
 pub(super) fn revision_fingerprint<'k>(
     written: impl IntoIterator<Item = &'k mvccpb::KeyValue>,
 ) -> u64 {
@@ -36,7 +40,7 @@ pub(super) fn revision_fingerprint<'k>(
 }
 
 impl MirrorPosition {
-    /// Encodes the position as human-readable JSON, for storage in the destination.
+    /// Encodes the mirror's progress as human-readable JSON. The mirror saves this JSON in the destination cluster.
     pub(super) fn to_json(self, prefix: &str) -> String {
         json!({
             "from": format!("{:x}", self.cluster),
@@ -68,8 +72,9 @@ impl MirrorPosition {
     }
 }
 
-/// Whether `key` is a key in which some mirror stores its progress. `own` is the key that this mirror uses. Such keys
-/// are meaningful only in the cluster that holds them, so they are never copied.
+/// Whether `key` is a bookkeeping key in which a mirror saves its progress. That may be this mirror, whose key is
+/// `own`, or any other mirror. Progress keys are never copied, because they are meaningful only in the cluster that
+/// holds them.
 pub(super) fn is_position_key(key: &[u8], own: &str) -> bool {
     key == own.as_bytes() || key.starts_with(POSITION_KEY_PREFIX.as_bytes())
 }
@@ -89,8 +94,9 @@ pub(super) fn prefix_range(prefix: &str) -> (Vec<u8>, Vec<u8>) {
     }
 }
 
-/// Returns a transaction condition that holds if no other writer has changed the mirror's stored position: `key` must
-/// still have the given `mod_revision` in the destination. A revision of 0 means that the key must not exist.
+/// Returns a transaction condition that detects whether another writer has changed the mirror's saved progress. The
+/// progress is saved under `key` in the destination cluster. The condition holds if `key` still has the given
+/// `mod_revision`. A `mod_revision` of 0 means that the key must not exist.
 pub(super) fn position_unchanged(key: &str, mod_revision: i64) -> pb::Compare {
     pb::Compare {
         result: pb::compare::CompareResult::Equal.into(),

@@ -14,12 +14,12 @@ pub(super) enum MirrorPhase {
     Connecting,
     /// The initial full copy is running. Holds the number of keys compared so far between source and destination.
     Copying(u64),
-    /// The mirror is copying new changes as they happen. Holds the number of revisions by which it lags behind the
-    /// source.
+    /// The mirror is copying new changes as they happen. The field is the number of revisions by which the mirror lags
+    /// behind the source cluster.
     Following(i64),
 }
 
-/// Reports a mirror's progress on standard error.
+/// Prints the progress of a `gatehouse mirror` run to standard error.
 pub(super) struct ProgressReporter {
     is_terminal: bool,
     phase: MirrorPhase,
@@ -49,7 +49,7 @@ impl ProgressReporter {
         self.changes += changes as u64;
     }
 
-    /// Records the mirror's current phase and prints the progress line if one is due.
+    /// Records the mirror's current phase. Also prints a progress line if it is time for the next one.
     pub(super) fn report(&mut self, phase: MirrorPhase) {
         let is_new = std::mem::discriminant(&phase) != std::mem::discriminant(&self.phase);
         self.phase = phase;
@@ -67,7 +67,7 @@ impl ProgressReporter {
         }
     }
 
-    /// Returns whether the mirror has made progress since the last call.
+    /// Returns whether the mirror has made progress since the last call of this method, and resets that flag.
     pub(super) fn take_progressed(&mut self) -> bool {
         std::mem::take(&mut self.has_progressed)
     }
@@ -95,7 +95,7 @@ impl ProgressReporter {
         }
     }
 
-    /// Ends the progress line on a terminal with a newline.
+    /// Prints a newline to end the progress line, if standard error is a terminal.
     pub(super) fn finish(&self) {
         if self.is_terminal {
             self.write("\n");

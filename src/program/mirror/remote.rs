@@ -20,9 +20,11 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(15);
 /// Timeout for connecting to a member. It is generous because the cluster may be in a distant data centre.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Keep-alive ping settings for the connection to the source cluster. The interval is long because etcd treats frequent
-/// pings as abuse. etcd also objects to pings on a connection without open calls, so the connection to the destination,
-/// which has no open stream, sends none.
+/// Keep-alive ping settings for the mirror's connection to the source cluster. The interval is long, because etcd
+/// treats frequent pings as abuse.
+///
+/// The connection to the destination cluster sends no pings. It has no open stream, and etcd also objects to pings on a
+/// connection without open calls.
 const SOURCE_KEEPALIVE: Keepalive = Keepalive {
     interval: Duration::from_secs(10),
     timeout: Duration::from_secs(10),
@@ -31,15 +33,15 @@ const SOURCE_KEEPALIVE: Keepalive = Keepalive {
 /// gRPC client for the mirror's source or destination cluster. It sends requests to one member at a time.
 pub(super) struct ClusterClient {
     members: Vec<(String, Channel)>,
-    /// Index of the member that requests are sent to.
+    /// Position in `members` of the cluster member to which this client currently sends its requests.
     current: usize,
     login: Option<MirrorLogin>,
     token: Option<AsciiMetadataValue>,
 }
 
 impl ClusterClient {
-    /// Creates a client without connecting yet. Set `has_stream` if the client will keep a watch stream open, which
-    /// enables keep-alive pings.
+    /// Creates a client, but does not connect yet. Set `has_stream` if the client will keep a watch stream open. The
+    /// client then sends keep-alive pings.
     ///
     /// # Errors
     /// Returns an error if the TLS files cannot be loaded.
@@ -167,7 +169,8 @@ impl ClusterClient {
         renewed.await.map_err(|status| self.classify_error(&status))
     }
 
-    /// Opens a watch stream that requires a leader, so that the stream fails if the member loses its leader.
+    /// Opens a watch stream with etcd's "require leader" option. The stream then fails if the member that serves it has
+    /// no raft leader any more.
     pub(super) async fn watch(
         &self,
         requests: impl tonic::IntoStreamingRequest<Message = pb::WatchRequest>,

@@ -13,8 +13,8 @@ use crate::args::commands::mirror::MirrorSettings;
 use bytes::Bytes;
 use gatehouse::pb::etcdserverpb as pb;
 
-/// State of one attempt to mirror keys: the clients of both clusters, the settings, the replication progress and the
-/// mirrored leases.
+/// The state of one attempt to mirror keys from a source cluster to a destination cluster. It holds a client for each
+/// cluster, the settings, the replication progress and the mirrored leases.
 pub(super) struct MirrorSession<'a> {
     pub(super) from: &'a ClusterClient,
     pub(super) to: &'a ClusterClient,
@@ -48,8 +48,9 @@ impl MirrorSession<'_> {
         }
     }
 
-    /// Returns the position stored in the destination if the mirror can resume from it, or `None` if a full copy is
-    /// needed. Fails if that copy would replace existing data and `--overwrite` was not given.
+    /// Decides where mirroring starts. Returns the position that is saved in the destination cluster, if the mirror can
+    /// resume from there. Returns `None` if all keys must be copied. Fails if such a full copy would replace existing
+    /// data and `--overwrite` was not given.
     async fn resume_position(&mut self) -> Result<Option<MirrorPosition>, MirrorError> {
         let (cluster, newest) = self.source_id_and_revision().await?;
         let Some(position) = self.target.position() else {
@@ -78,8 +79,9 @@ impl MirrorSession<'_> {
         Err(MirrorError::Permanent(self.to.with_endpoint(text)))
     }
 
-    /// Whether the keys that the source wrote at `position.revision` still have the hash recorded in `position`. The
-    /// hashes differ if the source was restored from a backup and has since taken different writes.
+    /// Whether the source cluster still has the history that the mirror copied. The function hashes the keys that the
+    /// source wrote at `position.revision`, and compares the result with the hash saved in `position`. The two differ
+    /// if the source was restored from a backup and has accepted different writes since.
     async fn source_matches_fingerprint(
         &self,
         position: MirrorPosition,
@@ -95,7 +97,7 @@ impl MirrorSession<'_> {
         }
     }
 
-    /// Computes the hash (`revision_fingerprint`) of the keys that the source wrote at `revision`.
+    /// Computes a hash of the keys that the source cluster wrote at `revision`, using `revision_fingerprint`.
     async fn source_fingerprint(&self, revision: i64) -> Result<u64, MirrorError> {
         let written = pb::RangeRequest {
             min_mod_revision: revision,
@@ -107,8 +109,8 @@ impl MirrorSession<'_> {
         Ok(revision_fingerprint(&written))
     }
 
-    /// Whether another mirror has copied in the opposite direction, from the destination to the source, since
-    /// `position` was stored.
+    /// Whether the direction of mirroring has been reversed since `position` was saved. This is true if another mirror
+    /// has since copied keys from this mirror's destination cluster to its source cluster.
     async fn was_reversed(&self, position: MirrorPosition) -> Result<bool, MirrorError> {
         let key = single_key_request(&self.settings.position_key);
         let found = match self.from.range(key.clone()).await {
@@ -165,7 +167,8 @@ impl MirrorSession<'_> {
         }
     }
 
-    /// Compares all keys of both clusters and makes the destination equal to the source at one revision.
+    /// Compares all keys of the source and destination clusters, and changes the destination where they differ.
+    /// Afterwards the destination equals the source as the source was at one revision.
     async fn copy_all_keys(&mut self) -> Result<MirrorPosition, MirrorError> {
         let (cluster, revision) = self.source_id_and_revision().await?;
         let mut position = MirrorPosition {
@@ -232,8 +235,9 @@ impl MirrorSession<'_> {
         self.resume(position).await
     }
 
-    /// Prepares to continue mirroring from `position`. Renews all mirrored leases in the destination, and writes back
-    /// the keys that the destination deleted because their leases expired while the mirror was not running.
+    /// Prepares to continue mirroring from the saved `position`. First renews all mirrored leases in the destination
+    /// cluster. Some leases may have expired there while the mirror was not running, which deleted their keys. This
+    /// function writes those keys to the destination again.
     async fn resume(&mut self, position: MirrorPosition) -> Result<MirrorPosition, MirrorError> {
         if !self.leases.complete {
             let all = self.range_request(position.revision, true);
@@ -249,8 +253,8 @@ impl MirrorSession<'_> {
         Ok(position)
     }
 
-    /// Renews the destination's leases that are due for renewal. If one of them has already expired there, writes its
-    /// keys back.
+    /// Renews those leases in the destination cluster that are due for renewal. If a lease has already expired there,
+    /// its keys were deleted with it. This function then writes those keys to the destination again.
     pub(super) async fn renew_due_leases(
         &mut self,
         position: MirrorPosition,
@@ -259,7 +263,8 @@ impl MirrorSession<'_> {
         self.restore_keys(expired_keys, position).await
     }
 
-    /// Writes `keys` to the destination again, with the values that they had in the source at `position`.
+    /// Writes `keys` to the destination cluster again. Each key gets the value that it had in the source cluster at the
+    /// revision in `position`.
     async fn restore_keys(
         &mut self,
         keys: Vec<Bytes>,
@@ -278,8 +283,8 @@ impl MirrorSession<'_> {
         Ok(())
     }
 
-    /// Writes `changes` and the new `position` to the destination. Any leases that the changed keys are attached to are
-    /// granted there first.
+    /// Writes `changes` to the destination cluster, and saves `position` there as the mirror's new progress. If a
+    /// changed key is attached to a lease, that lease is first granted in the destination.
     pub(super) async fn apply_changes(
         &mut self,
         changes: Vec<KeyChange>,

@@ -25,7 +25,8 @@ pub(in crate::state) enum KeyAccess<'a> {
     Nothing,
 }
 
-/// The authenticated party whose permissions apply to a request.
+/// The party whose permissions are checked for a request. This is either an authenticated user, or a caller that needs
+/// no check.
 enum AuthSubject<'a> {
     /// No check is needed: auth is disabled, or the request comes from a member and not from a client.
     Unchecked,
@@ -87,7 +88,8 @@ impl AuthStore {
     }
 
     /// Returns the keys that the caller of a key-value request may access. A JWT with a stale auth revision is rejected
-    /// first, even for `root`. etcd's `isOpPermitted` checks in the same order.
+    /// before any permission is considered, even if its user is `root`. etcd's `isOpPermitted` makes its checks in the
+    /// same order.
     ///
     /// # Errors
     /// Returns [`ApplyError::UserEmpty`] for an anonymous caller, [`ApplyError::InvalidAuthToken`] for an invalid
@@ -102,9 +104,11 @@ impl AuthStore {
         Ok(self.access_of(user))
     }
 
-    /// Returns the keys that the caller of a long-running request, such as a watch, may still access. The request
-    /// survives the expiry of its token and unrelated auth changes. It does not survive a change that invalidates the
-    /// user's credentials, such as a new password.
+    /// Returns the keys that the caller of a long-running request, such as a watch, may still access.
+    ///
+    /// Such a request may continue after its token has expired. It may also continue after auth changes that do not
+    /// concern its user. It may not continue after a change that invalidates the user's credentials, such as a new
+    /// password.
     ///
     /// # Errors
     /// Returns [`ApplyError::UserEmpty`] for an anonymous caller, [`ApplyError::PermissionDenied`] if the user has been
@@ -134,10 +138,12 @@ impl AuthStore {
         Ok(self.access_of(name))
     }
 
-    /// Checks that the caller of a long-running request is still valid, and returns a caller that can be used for
-    /// follow-up requests. If the original token has expired or its auth revision is stale, the returned caller is
-    /// treated as if it had presented a JWT with the current auth revision. It then stays valid until the next auth
-    /// change.
+    /// Checks that the caller of a long-running request is still authenticated. Returns a `Caller` to use for the
+    /// further operations of that request.
+    ///
+    /// The original token may have expired, or its auth revision may be stale. In that case, the returned caller is
+    /// treated as if it had presented a JWT with the current auth revision. That substitute credential stays valid
+    /// until the next auth change.
     ///
     /// # Errors
     /// Returns the errors of [`AuthStore::long_running_access`].
@@ -194,8 +200,10 @@ impl AuthStore {
         }
     }
 
-    /// Whether `credential` is still valid for the user `name`. A client certificate always is, even if the user does
-    /// not exist, because only its issuer can revoke it. Permissions are checked separately.
+    /// Whether `credential` is still valid for the user `name`. Permissions are checked separately.
+    ///
+    /// A client certificate always counts as valid, even if the user does not exist. The reason is that only the
+    /// certificate's issuer can revoke it.
     fn is_credential_valid(&self, name: &UserName, credential: &Credential) -> bool {
         if planted(Bug::AuthRevisionIgnoredA) {
             return true;
@@ -222,12 +230,14 @@ impl AuthStore {
     }
 }
 
-/// Returns the auth revision that the caller's JWT claims. Key-value requests are rejected once that revision is no
-/// longer current.
+/// Returns the auth revision that is written in the caller's JWT. Key-value requests with that JWT are rejected once
+/// the cluster's auth revision has moved past it.
 ///
-/// Returns `None` for all other credentials. Only a JWT carries a revision that is the same on every member. A simple
-/// token needs none: its validity and the user's permissions are both in the replicated state, so unrelated auth
-/// changes are no reason to reject the request.
+/// Returns `None` for every other kind of credential, because only a JWT carries a revision that is the same on every
+/// member.
+///
+/// A simple token needs no such revision. The replicated state records both whether the token is valid and what its
+/// user may do. An unrelated auth change is therefore no reason to reject a request with a simple token.
 fn claimed_revision(caller: &Caller) -> Option<u64> {
     match caller.identity {
         CallerIdentity::User(_, Credential::Jwt(_)) if planted(Bug::AuthRevisionIgnoredB) => None,
@@ -249,8 +259,9 @@ impl KeyAccess<'_> {
         self.covers(range, |rights| &rights.write)
     }
 
-    /// Checks that the caller may execute `put`. It needs write permission on the key and on every key attached to the
-    /// put's lease, and read permission on the key if the previous value is requested.
+    /// Checks that the caller may execute `put`. The caller needs write permission on the key. If the put names a
+    /// lease, the caller also needs write permission on every key that is attached to that lease. If the put requests
+    /// the previous value, the caller also needs read permission on the key.
     pub(in crate::state) fn put(&self, put: &Put, leases: &Leases) -> Result<(), ApplyError> {
         let key = RawRange::single(&put.key);
         self.write(&key)?;
@@ -268,8 +279,8 @@ impl KeyAccess<'_> {
         }
     }
 
-    /// Checks that the caller may execute `delete`. It needs write permission on the range, and read permission if the
-    /// deleted key-value pairs are requested.
+    /// Checks that the caller may execute `delete`. The caller needs write permission on the range. If the request asks
+    /// for the deleted key-value pairs, the caller also needs read permission on the range.
     pub(in crate::state) fn delete_range(&self, delete: &DeleteRange) -> Result<(), ApplyError> {
         self.write(&delete.range)?;
         if delete.prev_kv && planted(Bug::PrevKvUnguardedB) {
@@ -345,9 +356,11 @@ mod tests {
         prefix_hash: [1; 32],
     };
 
-    /// Returns a state in which the credentials of `alice` are valid from auth revision 5 (her credential epoch), and
-    /// her token records the epoch `epoch`. The two can differ only in corrupt data, because apply revokes a user's
-    /// tokens whenever the epoch changes.
+    /// Returns a state with a user `alice` who has one token. Her credential epoch is 5, which means that her
+    /// credentials are valid from auth revision 5. Her token records the credential epoch `epoch`.
+    ///
+    /// Outside tests, the two epochs can differ only if the data is corrupt, because a user's tokens are revoked
+    /// whenever the user's epoch changes.
     fn state_with_token_epoch(epoch: u64) -> State {
         let alice = UserRecord {
             created_revision: 3,

@@ -17,8 +17,8 @@ impl AuthStore {
         self.revision
     }
 
-    /// Enables auth, or does nothing if it is already enabled. As in etcd, the auth revision does not change. Only the
-    /// internal change counter (`generation`) is incremented.
+    /// Enables auth, or does nothing if it is already enabled. As in etcd, the auth revision does not change. The
+    /// function increments only `generation`, an internal counter of auth changes that clients never see.
     ///
     /// # Errors
     /// Returns [`ApplyError::RootUserNotExist`] or [`ApplyError::RootRoleNotExist`] if there is no user `root` with the

@@ -20,9 +20,11 @@ impl AuthStore {
         })
     }
 
-    /// Applies a login whose password has already been verified, and issues a token. If the user's credentials were
-    /// invalidated after that verification, it issues none and responds that the login must be retried. This happens
-    /// when the password changes, or when the user is deleted and created again.
+    /// Applies a login whose password has already been verified, and issues a token.
+    ///
+    /// The user's credentials may have been invalidated since the password was verified. This happens if the password
+    /// was changed, or if the user was deleted and created again. In that case no token is issued, and the response
+    /// says that the login must be retried.
     ///
     /// # Errors
     /// Returns [`ApplyError::AuthNotEnabled`] if auth is disabled, [`ApplyError::AuthFailed`] if the user is unknown or

@@ -32,7 +32,8 @@ use role::Role;
 use std::collections::BTreeMap;
 use token_table::TokenTable;
 
-/// The auth part of the replicated state. Clones share structure.
+/// The auth part of the replicated state: users, roles and tokens. Cloning it is cheap, because clones share their
+/// data.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct AuthStore {
     enabled: bool,
@@ -40,7 +41,8 @@ pub(super) struct AuthStore {
     revision: u64,
     /// Internal counter of auth changes. It increases whenever the auth revision does, and also on AuthEnable.
     generation: u64,
-    /// Auth revision below which no user's credentials are valid. AuthDisable and a restore from a backup raise it.
+    /// Lowest auth revision from which any credential can be valid. Credentials from an earlier auth revision are
+    /// invalid for all users. Disabling auth raises this value, and so does restoring a backup.
     epoch_floor: u64,
     users: OrdMap<UserName, UserRecord>,
     roles: OrdMap<RoleName, Role>,
@@ -79,13 +81,14 @@ impl AuthStore {
         store
     }
 
-    /// Planted bug: every user that also exists in the earlier auth store `before` gets its outdated cached permissions
-    /// from there.
+    /// Implements a planted bug: restores outdated permissions. `before` is an earlier copy of the auth store. Each
+    /// user who also exists in `before` gets the cached permissions that the user had there.
     pub(super) fn planted_keep_stale_permissions(&mut self, before: &AuthStore) {
         self.permissions.planted_keep_stale(&before.permissions);
     }
 
-    /// Planted bug: clears the cached key permissions of every user. Users with the role `root` keep full access.
+    /// Implements a planted bug: clears the cached key permissions of every user. Users with the role `root` keep full
+    /// access.
     pub(super) fn planted_clear_permissions(&mut self) {
         self.permissions.planted_clear();
     }
@@ -121,7 +124,7 @@ impl AuthStore {
         meta.epoch_floor = self.epoch_floor;
     }
 
-    /// Returns the hash of the auth store. `meta` must describe the same state.
+    /// Returns the hash of the auth store. `meta` must be the metadata of the state that this auth store is part of.
     pub(super) fn hash(&self, meta: &StateMeta) -> u64 {
         let roles = self
             .roles
@@ -135,29 +138,31 @@ impl AuthStore {
         self.tokens.get(key)
     }
 
-    /// Returns the credential epoch of `user`: the auth revision from which the user's credentials are valid. It is the
-    /// latest of the user's creation, its last password change and `epoch_floor`.
+    /// Returns the credential epoch of `user`, which is the auth revision from which the user's credentials are valid.
+    /// The epoch is the highest of three auth revisions: the one of the user's creation, the one of the user's last
+    /// password change, and `epoch_floor`.
     fn epoch(&self, user: &UserRecord) -> u64 {
         user.created_revision
             .max(user.password_revision)
             .max(self.epoch_floor)
     }
 
-    /// Records an auth change that increments the auth revision, and returns the new revision.
+    /// Increments the auth revision to record a change of the auth store. Returns the new auth revision.
     fn bump_revision(&mut self, effects: &mut ApplyEffects) -> u64 {
         self.revision += 1;
         self.bump_generation(effects);
         self.revision
     }
 
-    /// Records an auth change without touching the auth revision: increments the internal change counter (`generation`)
-    /// and notifies watchers.
+    /// Records that the auth store has changed, without changing the auth revision. Increments `generation`, an
+    /// internal counter of auth changes, and emits an `AuthChanged` event for watchers.
     fn bump_generation(&mut self, effects: &mut ApplyEffects) {
         self.generation += 1;
         effects.events.push(StateEvent::AuthChanged);
     }
 
-    /// Writes a user, or deletes it (`None`), and updates the permission cache.
+    /// Stores the record of the user `name`, or deletes the user if `user` is `None`. Also updates the permission
+    /// cache.
     fn set_user(&mut self, name: UserName, user: Option<UserRecord>, effects: &mut ApplyEffects) {
         let before = match &user {
             Some(user) => self.users.insert(name.clone(), user.clone()),

@@ -11,7 +11,8 @@ use super::role::Role;
 use crate::planted::{Bug, planted};
 use imbl::{OrdMap, OrdSet};
 
-/// Cache of the effective permissions of all users. It holds one item for each existing user and no others.
+/// Cache of each user's effective permissions. Every existing user is in the cache, and a user who does not exist never
+/// is.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct PermissionCache {
     by_user: OrdMap<UserName, UserPermissions>,
@@ -83,7 +84,8 @@ impl PermissionCache {
         self.by_user.insert(name.clone(), permissions);
     }
 
-    /// Adds a new permission of `role` to every user who holds the role.
+    /// Updates the cache after `role` has been granted a permission. The permission is added to the cached permissions
+    /// of every user who holds the role.
     pub(super) fn grant(&mut self, role: &RoleName, range: &RawRange, kind: PermissionKind) {
         for holder in self.holders.get(role).into_iter().flatten() {
             let permissions = self
@@ -94,8 +96,8 @@ impl PermissionCache {
         }
     }
 
-    /// Planted bug: every user that also exists in the earlier cache `before` gets its outdated permissions from there.
-    /// This imitates a cache that is never invalidated.
+    /// Implements a planted bug that imitates a cache which is never invalidated. `before` is an earlier copy of the
+    /// cache. Each user who also exists in `before` gets the outdated permissions that the user had there.
     pub(super) fn planted_keep_stale(&mut self, before: &PermissionCache) {
         for (name, permissions) in &before.by_user {
             if let Some(known) = self.by_user.get_mut(name) {
@@ -104,8 +106,8 @@ impl PermissionCache {
         }
     }
 
-    /// Planted bug: removes all key permissions from every user, like a cache that is never filled. Users with the role
-    /// `root` keep full access.
+    /// Implements a planted bug: removes the cached key permissions of every user, as if the cache had never been
+    /// filled. Users with the role `root` keep full access.
     pub(super) fn planted_clear(&mut self) {
         let names: Vec<UserName> = self.by_user.keys().cloned().collect();
         for name in names {
@@ -118,7 +120,8 @@ impl PermissionCache {
         }
     }
 
-    /// Removes `name` from the holders of `role`, without changing the user's cached permissions.
+    /// Removes the user `name` from the set of users that hold `role`. The cached permissions of that user are not
+    /// changed.
     pub(super) fn remove_holder(&mut self, name: &UserName, role: &RoleName) {
         let holders = self
             .holders

@@ -7,19 +7,20 @@ use crate::state::key_range::{KeyRange, UpperBound};
 use bytes::Bytes;
 use imbl::OrdMap;
 
-/// A union of key intervals. Clones share structure.
+/// A set of keys, stored as a union of key intervals. Cloning it is cheap, because clones share their data.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct RangeSet {
     /// Maps the start of each interval to its end. No two intervals overlap or are adjacent.
     intervals: OrdMap<IntervalStart, UpperBound>,
 }
 
-/// The first key of an interval, with a copy of its leading bytes stored inline. Two keys can usually be ordered by
-/// those bytes alone, which avoids a CPU cache miss at each step of a search through thousands of intervals.
+/// The first key of an interval. A copy of the key's first bytes is stored directly in this struct, and those bytes are
+/// usually enough to compare two keys. A search through thousands of intervals thus avoids a CPU cache miss at each
+/// step.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct IntervalStart {
-    /// The first 16 bytes of the key as a number, padded with zeros. If this number differs for two keys, it determines
-    /// their order.
+    /// The first 16 bytes of the key, read as one number. A shorter key is padded with zero bytes. If two keys have
+    /// different numbers, comparing the numbers gives the order of the keys.
     head: u128,
     key: Bytes,
 }
@@ -37,8 +38,9 @@ impl IntervalStart {
 }
 
 impl RangeSet {
-    /// Adds the keys of `range`. Takes amortised logarithmic time, because each interval that is merged away was
-    /// inserted once.
+    /// Adds the keys of `range` to the set, and merges the intervals that `range` overlaps or adjoins. This takes
+    /// amortised logarithmic time. One call may merge many intervals, but each inserted interval can disappear in a
+    /// merge only once.
     pub(super) fn insert(&mut self, range: KeyRange) {
         if range.is_empty() {
             return;
@@ -82,7 +84,7 @@ impl RangeSet {
 
 /// Helpers that only planted bugs use.
 impl RangeSet {
-    /// Planted bug: whether an interval of the set overlaps `range` or is adjacent to it.
+    /// Used only by a planted bug. Returns whether any interval of the set overlaps `range` or is adjacent to it.
     pub(super) fn planted_touches(&self, range: &KeyRange) -> bool {
         let start = IntervalStart::new(&range.start);
         let before = self.intervals.get_prev(&start);
@@ -91,7 +93,8 @@ impl RangeSet {
             || after.is_some_and(|(start, _)| range.end.reaches(&start.key))
     }
 
-    /// Planted bug: whether the set contains both ends of `range`, ignoring any gap in between.
+    /// Implements a planted bug: checks only that the set contains the start and the end of `range`. A gap between the
+    /// two is wrongly ignored.
     fn planted_covers_ends(&self, range: &KeyRange) -> bool {
         let starts = self.intervals.get_prev(&IntervalStart::new(&range.start));
         let mut ends = self.intervals.iter();

@@ -9,23 +9,24 @@ use std::collections::BTreeMap;
 use xxhash_rust::xxh3::xxh3_64;
 
 /// Maximum number of permissions that a role stores in a single database row. A larger role is split over several rows.
-/// The limit is tiny in tests, so that they cross it often.
+/// In tests the limit is tiny, so that the roles in tests often exceed it.
 const ONE_ROW_MAX: usize = if cfg!(test) { 2 } else { 128 };
 
-/// The access (read, write or both) that a role has to each key range, sorted by key and then by range end. Each range
-/// appears once, however often it is granted.
+/// The permissions of a role: a map from each key range to the access (read, write or both) that the role has to it.
+/// The ranges are sorted by start key and then by range end. A range appears only once, even if it was granted several
+/// times.
 type Permissions = OrdMap<RawRange, PermissionKind>;
 
-/// A write to one of the database rows that store a role: the row's name and its permissions, or `None` to delete the
-/// row.
+/// A write to one of the database rows that store a role. The first field is the name of the row. The second field
+/// holds the permissions to store in the row, or `None` to delete the row.
 pub(super) type RoleRowWrite = (RoleName, Option<Vec<Permission>>);
 
 /// A role's permissions, and how they are split over database rows if the role is large.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct Role {
     permissions: Permissions,
-    /// A copy of the permissions, grouped by the number of the page (database row) that stores them. Empty if the role
-    /// fits into one row.
+    /// A second copy of the role's permissions, grouped by page number. A page is one of the database rows over which a
+    /// large role spreads its permissions. The map is empty if the role fits into one row.
     pages: OrdMap<u8, Permissions>,
 }
 
@@ -45,8 +46,11 @@ impl Role {
         to_permission_list(&self.permissions)
     }
 
-    /// Sets the permission on `range`, or removes it if `kind` is `None`. Returns the previous permission kind, and the
-    /// database rows to write for this role, whose name is `name`.
+    /// Sets this role's permission on `range` to `kind`, or removes the permission if `kind` is `None`. `name` is the
+    /// name of this role.
+    ///
+    /// Returns the kind of permission that the role had on `range` before, and the database writes that store the
+    /// change.
     pub(super) fn set(
         &mut self,
         name: &RoleName,
@@ -95,8 +99,8 @@ impl Role {
         rows.map(|row| (row, None))
     }
 
-    /// Returns the role's main database row. For a small role it holds all permissions. For a large role it is empty,
-    /// and further rows hold them.
+    /// Returns the write that stores the role's main database row. For a small role, the main row holds all
+    /// permissions. For a large role, the main row is empty, and extra rows hold the permissions.
     fn first_row(&self, name: &RoleName) -> impl Iterator<Item = RoleRowWrite> + use<> {
         let permissions = if self.pages.is_empty() {
             self.permissions()
@@ -155,8 +159,9 @@ fn to_permission_list(permissions: &Permissions) -> Vec<Permission> {
     permissions.iter().map(permission).collect()
 }
 
-/// Returns the number of the page (one of a large role's database rows) that stores the permission on `range`. It
-/// depends only on the range, so a change affects a single page.
+/// Returns the number of the page that stores the permission on `range`. A page is one of the database rows over which
+/// a large role spreads its permissions. The page number depends only on the range, so granting or revoking one
+/// permission rewrites only one page.
 fn page_of(range: &RawRange) -> u8 {
     xxh3_64(&range.key).to_le_bytes()[0]
 }
@@ -171,20 +176,23 @@ pub(crate) fn merge_role_rows(
         .collect()
 }
 
-/// Returns the name of a role's main database row. It is the role name with each zero byte doubled, so that it cannot
-/// collide with the names of a large role's further rows, which contain a single zero byte.
+/// Returns the name of a role's main database row. This is the role name with each zero byte doubled.
+///
+/// A large role has extra rows, whose names use a single zero byte as a separator. The doubling ensures that the name
+/// of a main row never equals the name of such an extra row.
 pub(crate) fn role_row(name: &RoleName) -> RoleName {
     name.as_str().replace('\0', "\0\0").into()
 }
 
-/// Returns the name of the database row that holds one page of a large role's permissions. It consists of the name of
-/// the role's main row, a single zero byte, and the page number as two hex digits.
+/// Returns the name of one extra database row of a large role. A large role spreads its permissions over several rows,
+/// which are called pages. The name of a page has three parts: the name of the role's main row, a single zero byte, and
+/// the page number as two hex digits.
 fn page_row_name(name: &RoleName, page: u8) -> RoleName {
     format!("{}\0{page:02x}", role_row(name)).into()
 }
 
-/// Parses the name of a role's database row into the role name and the page number. The page number is `None` for the
-/// role's main row.
+/// Parses the name of one of a role's database rows. Returns the name of the role and the row's page number. Only the
+/// extra rows of a large role have page numbers, so the page number is `None` for the role's main row.
 fn parse_row_name(row: &RoleName) -> (RoleName, Option<u8>) {
     let text = row.as_str();
     let page = text.len().checked_sub(3).and_then(|at| {

@@ -97,7 +97,8 @@ impl AuthStore {
         Ok(())
     }
 
-    /// Revokes a role's permission on exactly this key and range end, whether it allows reading, writing or both.
+    /// Revokes a permission from a role. The permission must have exactly the key and the range end of `range`. It is
+    /// revoked no matter whether it allows reading, writing or both.
     ///
     /// # Errors
     /// Returns [`ApplyError::RoleNotFound`] for an unknown role and [`ApplyError::PermissionNotGranted`] if the role
@@ -122,8 +123,8 @@ impl AuthStore {
         self.roles.get(name).ok_or(ApplyError::RoleNotFound)
     }
 
-    /// Sets or removes (`None`) the permission of an existing role on `range`. Returns the kind of access that the role
-    /// had on that range before.
+    /// Sets the permission of an existing role on `range` to `kind`, or removes the permission if `kind` is `None`.
+    /// Returns the kind of access that the role had on that range before.
     fn set_permission(
         &mut self,
         name: &RoleName,

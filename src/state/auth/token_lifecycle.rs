@@ -25,8 +25,9 @@ impl AuthStore {
         }
     }
 
-    /// Expires the tokens in `due`, each of which is listed with its refresh count as the proposer saw it. A token
-    /// whose count has changed is kept, because it was used after the expiry was proposed.
+    /// Expires the tokens listed in `due`. Each item holds a token's id and the refresh count that the token had when
+    /// the expiry was proposed. If a token's refresh count has changed since then, the token has been used in the
+    /// meantime and is kept.
     pub(in crate::state) fn token_expire(
         &mut self,
         due: &[(TokenKey, u64)],
@@ -43,8 +44,9 @@ impl AuthStore {
         }
     }
 
-    /// Returns the tokens that have not been issued or refreshed after log index `index`, least recently refreshed
-    /// first. Each comes with the number of times it has been refreshed.
+    /// Returns the tokens whose last refresh was at or before log index `index`. For a token that has never been
+    /// refreshed, its login counts as the last refresh. The least recently refreshed token comes first. Each item holds
+    /// a token's id and the number of times that the token has been refreshed.
     pub(in crate::state) fn tokens_refreshed_until(
         &self,
         index: u64,
@@ -55,8 +57,9 @@ impl AuthStore {
             .map(|(key, token)| (*key, token.refresh_count))
     }
 
-    /// Enforces the token limits before a new token is issued to `user`. Only the user's own tokens are evicted, so
-    /// that no user can log out another.
+    /// Enforces the token limits before a new token is issued to `user`. If the user is at the per-user limit, the
+    /// user's least recently refreshed tokens are evicted. Tokens of other users are never evicted, so that no user can
+    /// log out another user.
     ///
     /// # Errors
     /// Returns [`ApplyError::TooManyTokens`] if the total limit would be exceeded. No token is evicted in that case.
@@ -148,9 +151,12 @@ mod tests {
         }
     }
 
-    /// With `bug` planted, refreshes the first of three tokens, applies an expiry that was proposed before that
-    /// refresh, and logs in once more than the per-user limit allows. Returns the log index at which each remaining
-    /// token was issued.
+    /// Runs a token scenario with `bug` planted, and returns the tokens that remain. Each token is identified by the
+    /// log index at which it was issued.
+    ///
+    /// The scenario starts with a user who has three tokens, which is the per-user limit. It refreshes the first token.
+    /// It then applies an expiry of that token that was proposed before the refresh. Finally, the user logs in once
+    /// more.
     fn surviving_tokens(bug: Option<Bug>) -> Vec<u64> {
         let mut state = three_tokens(bug);
         apply(&mut state, Op::TokenRefresh(vec![key(1)])).unwrap();

@@ -8,11 +8,11 @@ use super::super::record::TokenRecord;
 use imbl::{OrdMap, OrdSet};
 use std::collections::BTreeMap;
 
-/// Sort key that orders tokens by last use: the log index of the token's last refresh (or of its login), then the
-/// token's id.
+/// Sort key that orders tokens by their last use. The first field is the log index of the token's last refresh, or of
+/// its login if it has never been refreshed. The second field is the token's id.
 type RefreshOrderKey = (u64, TokenKey);
 
-/// All live simple tokens. Clones share structure.
+/// The table of all live simple tokens. Cloning it is cheap, because clones share their data.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct TokenTable {
     by_key: OrdMap<TokenKey, TokenRecord>,
@@ -69,7 +69,8 @@ impl TokenTable {
         Some(self.by_user.get(user)?.get_min()?.1)
     }
 
-    /// Planted bug: returns the most recently refreshed token of `user`, to be evicted in place of the oldest.
+    /// Implements a planted bug: returns the most recently refreshed token of `user`. The bug evicts this token when it
+    /// should evict the least recently refreshed one.
     pub(super) fn planted_newest_of(&self, user: &UserName) -> Option<TokenKey> {
         Some(self.by_user.get(user)?.get_max()?.1)
     }
@@ -124,8 +125,9 @@ impl TokenTable {
         order_keys.into_iter().map(|(_, key)| key).collect()
     }
 
-    /// Planted bug: keeps the tokens of `user` valid when they should be revoked, by setting their credential epoch to
-    /// the user's new `epoch`. Returns the updated records.
+    /// Implements a planted bug: keeps the tokens of `user` valid when they should be revoked. A token is valid only
+    /// while its stored `epoch` matches the user's, so this function writes the user's new `epoch` into each token.
+    /// Returns the updated token records.
     pub(super) fn planted_move_to_epoch(
         &mut self,
         user: &UserName,

@@ -70,8 +70,10 @@ impl AuthStore {
         Ok(())
     }
 
-    /// Replaces a user's password and revokes the user's tokens. A `no_password` user does not get a password, but its
-    /// earlier credentials are still invalidated, because the caller expects that of a password change.
+    /// Replaces a user's password and revokes the user's tokens.
+    ///
+    /// A user who was created with `no_password` still has no password afterwards. That user's earlier credentials are
+    /// invalidated all the same, because the client expects a password change to invalidate them.
     ///
     /// # Errors
     /// Returns [`ApplyError::UserNotFound`] for an unknown user.
@@ -120,9 +122,9 @@ impl AuthStore {
     /// Revokes a role from a user.
     ///
     /// # Errors
-    /// Returns [`ApplyError::InvalidAuthMgmt`] for the role `root` of the user `root` while auth is enabled,
-    /// [`ApplyError::UserNotFound`] for an unknown user, and [`ApplyError::RoleNotGranted`] if the user does not hold
-    /// the role.
+    /// Returns [`ApplyError::InvalidAuthMgmt`] on an attempt to revoke the role `root` from the user `root` while auth
+    /// is enabled. Returns [`ApplyError::UserNotFound`] for an unknown user, and [`ApplyError::RoleNotGranted`] if the
+    /// user does not hold the role.
     pub(in crate::state) fn user_revoke_role(
         &mut self,
         name: UserName,
@@ -147,8 +149,8 @@ impl AuthStore {
         self.users.get(name).ok_or(ApplyError::UserNotFound)
     }
 
-    /// Planted bug: keeps a user's tokens valid instead of revoking them, by setting their credential epoch to the
-    /// user's new `epoch`.
+    /// Implements a planted bug: keeps a user's tokens valid when they should be revoked. A token is valid only while
+    /// its stored `epoch` matches the user's, so this function writes the user's new `epoch` into each token.
     pub(super) fn planted_keep_tokens(
         &mut self,
         name: &UserName,

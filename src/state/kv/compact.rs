@@ -7,8 +7,10 @@ use super::super::version::Version;
 use super::index::KvIndex;
 use crate::planted::{Bug, planted};
 
-/// Makes `revision` the oldest readable revision. As in etcd, a first compaction at revision 0 succeeds and removes
-/// nothing, and a second one fails.
+/// Compacts the key history, so that `revision` becomes the oldest readable revision.
+///
+/// As in etcd, a compaction at revision 0 succeeds if there has been no compaction before, and it removes nothing.
+/// Repeating that compaction fails.
 ///
 /// # Errors
 /// Returns [`ApplyError::Compacted`] if `revision` is not above the compacted revision, and
@@ -50,8 +52,9 @@ mod tests {
     use crate::state::lease::Leases;
     use crate::state::{KvRecord, KvRevision};
 
-    /// Puts a key at revision 2 and deletes it at revision 3, then compacts at 3 and at 4 under the cluster version
-    /// `cluster`. Returns the revisions that remain after each compaction.
+    /// Runs two compactions in a cluster whose cluster version is `cluster`. The history has one key, which was put at
+    /// revision 2 and deleted at revision 3. The first compaction is at revision 3, and the second is at revision 4.
+    /// Returns the revisions that remain after each compaction.
     fn remaining_revisions(cluster: Version) -> [Vec<i64>; 2] {
         let records = [(2, false), (3, true)].map(|(main, tombstone)| {
             let record = KvRecord {

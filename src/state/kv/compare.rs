@@ -38,8 +38,8 @@ fn holds(kv: &KvIndex, compare: &Compare, values: &dyn ValueSource) -> Result<bo
     Ok(true)
 }
 
-/// Evaluates a comparison on a missing key, whose numeric fields all count as zero. A missing value is not the same as
-/// an empty one, so every value comparison fails.
+/// Evaluates a comparison for a key that does not exist. All numeric fields of such a key count as zero. A comparison
+/// of the value always fails, because a missing value is not the same as an empty value.
 fn holds_for_absent(compare: &Compare) -> bool {
     match compare.operand {
         CompareOperand::Version(operand)

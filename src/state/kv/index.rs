@@ -17,12 +17,13 @@ use std::ops::ControlFlow;
 pub(in crate::state) enum ReadRevision {
     /// The latest state, including the changes of the log entry that is being applied.
     Newest,
-    /// The state at the end of this revision.
+    /// The read sees the keys as they were after all changes of this revision.
     Revision(i64),
 }
 
 impl ReadRevision {
-    /// Returns the highest revision that the read can see.
+    /// Returns the highest revision that a read at this `ReadRevision` can see. For a read of the latest state, this is
+    /// `i64::MAX`.
     fn last(self) -> i64 {
         match self {
             ReadRevision::Newest => i64::MAX,
@@ -31,7 +32,7 @@ impl ReadRevision {
     }
 }
 
-/// Index of all versions of all keys. Clones share structure.
+/// In-memory index of all versions of all keys. Cloning it is cheap, because clones share their data.
 #[derive(Clone, Debug)]
 pub(in crate::state) struct KvIndex {
     /// Latest key-value revision whose changes have all been applied; 1 for an empty store.
@@ -42,17 +43,21 @@ pub(in crate::state) struct KvIndex {
     pub(in crate::state) leases: Leases,
     /// The latest version of every key, including tombstones.
     pub(super) newest: KeyTree,
-    /// All key versions that a newer version has replaced, indexed by the key's numeric id and the version's revision.
+    /// All key versions that are no longer the latest version of their key. The map key consists of the key's numeric
+    /// id and the revision of the version.
     pub(super) older: OrdMap<(u64, KvRevision), SupersededVersion>,
-    /// The numeric id that the next new key gets. `older` refers to keys by these ids.
+    /// The numeric id that will be assigned to the next new key. The map `older` identifies keys by these ids.
     next_key_id: u64,
-    /// Number of already compacted tombstones that have moved from `newest` to `older` because their key was created
-    /// again. A running compaction sweep uses it to tell whether it must scan `older` once more.
+    /// Counts the tombstones that have moved from `newest` to `older` although a compaction had already made them
+    /// obsolete. A tombstone moves when its deleted key is created again.
+    ///
+    /// The background scan that removes compacted versions (the sweep) may already have passed `older` by then. It uses
+    /// this counter to find out whether it must scan `older` a second time.
     pub(super) moved_tombstones: u64,
 }
 
-/// Compares two indexes by content. The internal numeric ids of keys are ignored, because they depend on when a member
-/// started.
+/// Compares the contents of two key indexes. Each index gives its keys internal numeric ids. The comparison ignores
+/// these ids, because they depend on when the member was started.
 impl PartialEq for KvIndex {
     fn eq(&self, other: &KvIndex) -> bool {
         let revisions = |index: &KvIndex| (index.revision, index.compact_revision);
@@ -113,8 +118,9 @@ impl KvIndex {
         self.newest.live_count()
     }
 
-    /// Returns a record for each key version, in revision order and without values. Compacted versions are omitted even
-    /// if this member has not removed them yet, so that the result is the same on all members.
+    /// Returns a record for each key version, in revision order. The records contain no values. Compacted versions are
+    /// omitted, even if this member has not removed them from its index yet. The result is therefore the same on all
+    /// members.
     pub(in crate::state) fn records(&self) -> BTreeMap<KvRevision, KvRecord> {
         let mut records = BTreeMap::new();
         let compacted = self.compact_revision;
@@ -162,9 +168,12 @@ impl KvIndex {
         }
     }
 
-    /// Compacts the index to `revision` in one step, and returns the revisions of the removed versions in order. For
-    /// each key, it removes all versions older than the one that is current at `revision`. It removes the current one
-    /// too if that is a tombstone. A version written after revision `last` is never removed.
+    /// Compacts the index to `revision` in a single step. Returns the revisions of the removed versions, in ascending
+    /// order.
+    ///
+    /// For each key, consider the version that is current at `revision`. All older versions of the key are removed. The
+    /// current version is removed too if it is a tombstone. As an exception, a version that was written after revision
+    /// `last` is never removed.
     pub(in crate::state) fn compact_in_one_step(
         &mut self,
         revision: i64,
@@ -237,8 +246,8 @@ impl KvIndex {
         self.newest.count(&interval, read.last(), &was_alive)
     }
 
-    /// Returns the version of a key that is visible at the revision `read`, or `None` if the key did not exist then.
-    /// `latest` is the key's latest version.
+    /// Returns the version of one key that a read at the revision `read` sees. Returns `None` if the key did not exist
+    /// at that revision. The key is identified by `latest`, which is its latest version.
     fn alive_at(&self, latest: &LatestVersion, read: ReadRevision) -> Option<KeyMeta> {
         let last = read.last();
         if latest.at.main <= last {
@@ -250,8 +259,8 @@ impl KvIndex {
     }
 }
 
-/// Returns the bounds for a lookup in `KvIndex::older` that select the versions of the key with id `id`, up to and
-/// including `revision`.
+/// Returns the range of map keys to look up in `KvIndex::older` for one key's history. The range selects the versions
+/// of the key with the numeric id `id` that were written at or before `revision`.
 fn versions_until(id: u64, revision: i64) -> std::ops::RangeInclusive<(u64, KvRevision)> {
     let first = KvRevision {
         main: i64::MIN,

@@ -37,9 +37,12 @@ pub(in crate::state) fn read_range(
     }
 }
 
-/// Checks that the revision of a read inside a transaction exists and has not been compacted. A negative revision
-/// counts as a very old one here, so it fails once there has been a compaction. In a standalone read, by contrast, a
-/// negative revision means the latest. etcd does the same (`checkRange` in `server/etcdserver/txn/txn.go`).
+/// Checks the revision of a read that is part of a transaction. The revision must exist and must not have been
+/// compacted.
+///
+/// Inside a transaction, a negative revision counts as a very old revision, so the read fails once there has been a
+/// compaction. Outside a transaction, a negative revision means the latest revision. etcd makes the same distinction
+/// (`checkRange` in `server/etcdserver/txn/txn.go`).
 pub(super) fn check_revision(kv: &KvIndex, range: &Range) -> Result<(), ApplyError> {
     match range.revision {
         0 => Ok(()),
@@ -49,7 +52,8 @@ pub(super) fn check_revision(kv: &KvIndex, range: &Range) -> Result<(), ApplyErr
     }
 }
 
-/// Returns the revision at which `range` reads. Zero or less means the latest.
+/// Returns the revision at which the request `range` reads. If the request's revision is zero or negative, it reads the
+/// latest revision.
 pub(super) fn read_at(range: &Range) -> ReadRevision {
     if range.revision > 0 {
         ReadRevision::Revision(range.revision)
@@ -58,7 +62,8 @@ pub(super) fn read_at(range: &Range) -> ReadRevision {
     }
 }
 
-/// Executes the range request at the revision `read`. The caller must have checked that this revision is available.
+/// Executes the range request `range` at the revision given by `read`. The calling code must already have checked that
+/// this revision exists and has not been compacted.
 pub(super) fn select(
     kv: &KvIndex,
     range: &Range,
@@ -196,8 +201,9 @@ mod tests {
         }
     }
 
-    /// Returns a state in which the key `a` was put at revisions 2 and 4, and the history was then compacted at 3. The
-    /// version from revision 2 is kept because it was current at 3.
+    /// Returns a state whose history has been compacted at revision 3. Its only key, `a`, was put at revisions 2 and 4.
+    /// The compaction has kept the version from revision 2, because that version was still the current one at revision
+    /// 3.
     fn compacted() -> State {
         let record = |version| KvRecord {
             key: "a".into(),

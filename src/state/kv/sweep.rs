@@ -12,22 +12,27 @@ use std::ops::{Bound, ControlFlow};
 /// Progress of an incremental scan (a sweep) that removes compacted key versions from the index.
 #[derive(Debug)]
 pub(crate) struct CompactionSweep {
-    /// The compaction revision whose obsolete key versions this sweep removes. A later compaction needs another sweep.
+    /// Revision of the compaction that this sweep cleans up after. The sweep removes the key versions that this
+    /// compaction made obsolete. A later compaction needs a new sweep.
     revision: i64,
-    /// Value of [`KvIndex::moved_tombstones`] when the sweep started. If it has changed by the end, the superseded key
-    /// versions must be scanned again.
+    /// The value that the counter [`KvIndex::moved_tombstones`] had when the sweep started. If the counter has changed
+    /// by the end of the sweep, tombstones have been added to the superseded key versions in the meantime. The sweep
+    /// must then scan those versions again.
     moved_tombstones: u64,
     position: SweepPosition,
 }
 
 #[derive(Debug)]
 enum SweepPosition {
-    /// Scanning the superseded key versions. Holds the position at which to resume.
+    /// The sweep is scanning the key versions that are no longer the latest of their key. The field is the position at
+    /// which the scan resumes.
     Older(Bound<(u64, KvRevision)>),
-    /// Scanning the latest version of each key, for obsolete tombstones. Holds the key at which to resume.
+    /// The sweep is scanning the latest version of each key, looking for obsolete tombstones. The field is the key at
+    /// which the scan resumes.
     Newest(Vec<u8>),
-    /// Scanning the superseded key versions a second time, for tombstones that were superseded after the first scan
-    /// because their key was created again. Holds the position at which to resume.
+    /// The sweep is making a second scan of the key versions that are no longer the latest of their key. If a deleted
+    /// key is created again after the first scan, its tombstone becomes such a version, and the first scan has missed
+    /// it. The second scan removes these tombstones. The field is the position at which the scan resumes.
     Moved(Bound<(u64, KvRevision)>),
     Done,
 }
@@ -41,18 +46,21 @@ impl CompactionSweep {
         }
     }
 
-    /// Returns the compaction revision whose obsolete key versions this sweep removes.
+    /// Returns the revision of the compaction that this sweep cleans up after. The sweep removes the key versions that
+    /// this compaction made obsolete.
     pub(crate) fn revision(&self) -> i64 {
         self.revision
     }
 
-    /// Whether all versions that were obsolete at [`CompactionSweep::revision`] have been removed from the index.
+    /// Whether this compaction sweep has finished. It has then removed from the key index every key version that the
+    /// compaction at [`CompactionSweep::revision`] made obsolete.
     pub(crate) fn is_done(&self) -> bool {
         matches!(self.position, SweepPosition::Done)
     }
 
-    /// Continues the removal of compacted key versions. Examines at most `budget` versions and subtracts their number
-    /// from `budget`. Returns the revisions of the removed versions.
+    /// Runs one step of the sweep, which removes compacted key versions from `index`. The step examines at most
+    /// `budget` versions, and it reduces `budget` by the number that it examined. Returns the revisions of the removed
+    /// versions.
     pub(in crate::state) fn step(
         &mut self,
         index: &mut KvIndex,
@@ -82,8 +90,9 @@ impl CompactionSweep {
         removed
     }
 
-    /// Removes obsolete superseded key versions, starting at `from`, until `budget` runs out. Returns the position at
-    /// which to resume, or `None` when the scan is complete.
+    /// Scans the key versions that are not the latest of their key, and removes those that the compaction has made
+    /// obsolete. The scan starts at `from` and examines at most `budget` versions. Returns the position at which to
+    /// resume, or `None` if the scan is complete.
     fn sweep_older(
         &self,
         index: &mut KvIndex,
@@ -110,8 +119,9 @@ impl CompactionSweep {
         next
     }
 
-    /// Removes keys whose latest version is an obsolete tombstone, starting at `from`, until `budget` runs out. Returns
-    /// the key at which to resume, or `None` when the scan is complete.
+    /// Scans the latest version of each key, and removes the key if that version is a tombstone that the compaction has
+    /// made obsolete. The scan starts at the key `from` and examines at most `budget` versions. Returns the key at
+    /// which to resume, or `None` if the scan is complete.
     fn sweep_newest(
         &self,
         index: &mut KvIndex,

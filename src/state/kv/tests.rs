@@ -30,8 +30,8 @@ impl IndexModel {
         }
     }
 
-    /// Returns a random key. Some keys are long, so that the tests also split leaves that exceed the byte limit rather
-    /// than the key count limit.
+    /// Returns a random key. Some of the keys are long. With long keys, the tests also cover leaves that are split
+    /// because their keys take too many bytes, and not because they have too many keys.
     fn key(&mut self) -> Bytes {
         let number = self.random.random_range(0..KEYS);
         let length = if number.is_multiple_of(97) { 2_000 } else { 6 };

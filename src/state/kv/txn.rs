@@ -91,8 +91,8 @@ pub(in crate::state) fn write_txn(
     Ok(response)
 }
 
-/// Planted bug: with [`Bug::CompactedReadInTxn`], reads at compacted revisions use the oldest remaining revision
-/// instead of failing.
+/// Implements the planted bug [`Bug::CompactedReadInTxn`]. If the bug is enabled, each read in `txn` at a compacted
+/// revision is changed to read at the oldest remaining revision. Such a read then succeeds although it should fail.
 fn planted_ignore_compaction(mut txn: Txn, kv: &KvIndex) -> Txn {
     if planted(Bug::CompactedReadInTxn) {
         for op in txn.success.iter_mut().chain(&mut txn.failure) {
@@ -144,8 +144,9 @@ pub(in crate::state) fn read_txn(
 }
 
 impl Txn {
-    /// Whether both branches contain only range reads. A nested transaction counts as a write even if it only reads,
-    /// because etcd sends it through the log.
+    /// Whether the transaction is read-only, which means that both of its branches contain only range reads. A nested
+    /// transaction counts as a write even if it only reads, because etcd sends nested transactions through the raft
+    /// log.
     pub(crate) fn reads_only(&self) -> bool {
         let reads = |op: &TxnOp| match op {
             TxnOp::Range(_) => true,

@@ -6,13 +6,13 @@ use crate::planted::{Bug, planted};
 /// Metadata of one version of a key that is not a tombstone.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::state) struct KeyMeta {
-    /// Revision of this version, under which its value is stored.
+    /// Revision at which this version of the key was written. The store looks up the version's value by this revision.
     pub(in crate::state) at: KvRevision,
     /// Revision of the put that created the key.
     pub(in crate::state) create_revision: i64,
     /// Number of puts since the key was created.
     pub(in crate::state) version: i64,
-    /// Attached lease, 0 for none.
+    /// Id of the lease that the key is attached to, or 0 if the key has no lease.
     pub(in crate::state) lease: i64,
 }
 
@@ -35,7 +35,7 @@ impl KeyVersion {
         }
     }
 
-    /// Converts the version to a stored record with an empty value.
+    /// Converts this version of `key` to the record type that the store uses. The record's value is left empty.
     pub(super) fn record(self, key: &[u8]) -> KvRecord {
         KvRecord {
             key: bytes::Bytes::copy_from_slice(key),
@@ -66,14 +66,16 @@ impl KeyVersion {
 /// The latest version of a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct LatestVersion {
-    /// Numeric id of the key, unique within this member's index. The key's older versions are looked up by this id.
+    /// Numeric id of the key. It is unique within this member's key index, which uses the id to look up the key's older
+    /// versions.
     pub(super) id: u64,
     pub(super) at: KvRevision,
     pub(super) version: KeyVersion,
 }
 
 impl LatestVersion {
-    /// Whether this version is invisible to every read and watch after a compaction to revision `compacted`.
+    /// Whether a compaction at revision `compacted` makes this key version obsolete. An obsolete version is no longer
+    /// visible to any read or watch.
     pub(super) fn is_obsolete(&self, compacted: i64) -> bool {
         self.version.tombstone && self.at.main < compacted
     }
@@ -88,8 +90,8 @@ pub(super) struct SupersededVersion {
 }
 
 impl SupersededVersion {
-    /// Whether this version, written at revision `at`, is invisible to every read and watch after a compaction to
-    /// revision `compacted`.
+    /// Whether a compaction at revision `compacted` makes this key version obsolete. An obsolete version is no longer
+    /// visible to any read or watch. `at` is the revision at which this version was written.
     pub(super) fn is_obsolete(&self, at: KvRevision, compacted: i64) -> bool {
         let replaced = compacted + i64::from(planted(Bug::CompactionTooFar));
         at.main < compacted && (self.until <= replaced || self.version.tombstone)

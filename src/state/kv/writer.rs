@@ -20,7 +20,8 @@ pub(super) struct KvWriter<'a> {
     values: PendingValues<'a>,
 }
 
-/// Source of values while a log entry is being applied: the stored values plus those that the entry has written so far.
+/// The values that are readable while a log entry is being applied. These are the values in the store, plus the values
+/// that the entry itself has written so far.
 struct PendingValues<'a> {
     stored: &'a dyn ValueSource,
     /// Main revision that the current log entry creates.
@@ -44,7 +45,7 @@ impl ValueSource for PendingValues<'_> {
 }
 
 impl<'a> KvWriter<'a> {
-    /// Starts writing the next revision.
+    /// Creates a writer for the key changes that will form the next revision.
     pub(super) fn new(
         kv: &'a mut KvIndex,
         stored: &'a dyn ValueSource,
@@ -75,9 +76,11 @@ impl<'a> KvWriter<'a> {
         select(self.kv, range, read_at(range), &self.values)
     }
 
-    /// Writes one key. With `ignore_value` or `ignore_lease`, the caller has checked that the key existed before this
-    /// transaction. If the transaction itself has deleted the key since, the put writes an empty value or no lease,
-    /// respectively.
+    /// Writes one key.
+    ///
+    /// If the put sets `ignore_value` or `ignore_lease`, the calling code has already checked that the key existed
+    /// before this transaction. An earlier operation of the same transaction may have deleted the key since then. In
+    /// that case, `ignore_value` results in an empty value, and `ignore_lease` results in no lease.
     pub(super) fn put(&mut self, put: Put) -> Result<Option<KeyValue>, ValueError> {
         let Put {
             key,

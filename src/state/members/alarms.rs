@@ -7,8 +7,8 @@ use crate::state::outcome::ApplyError;
 use crate::state::v2;
 
 impl Op {
-    /// Whether the operation can make the store larger. Deletions and revocations do not count, because they need space
-    /// only temporarily.
+    /// Whether the operation can make the store larger. This is true for a put, a lease grant, and a transaction that
+    /// contains a put. Deletions and revocations do not count, because they need extra space only temporarily.
     pub fn grows(&self) -> bool {
         if let Op::Txn(txn) = self {
             return contains_put(txn);
@@ -57,8 +57,8 @@ impl State {
     /// Checks that no active alarm blocks `op`.
     ///
     /// # Errors
-    /// Returns [`ApplyError::Corrupt`] for an operation on client data during a corruption alarm, and
-    /// [`ApplyError::NoSpace`] for an operation that needs space during a space alarm.
+    /// Returns [`ApplyError::Corrupt`] if a corruption alarm is active and `op` reads or writes client data. Returns
+    /// [`ApplyError::NoSpace`] if a space alarm is active and `op` needs more space.
     pub(in crate::state) fn check_alarms(&self, op: &Op) -> Result<(), ApplyError> {
         if op.is_data() {
             self.check_not_corrupt()?;

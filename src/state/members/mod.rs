@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 /// Maximum number of learners at a time, which is etcd's default.
 const LEARNERS_MAX: usize = 1;
 
-/// All current and removed members, by id. Clones share structure.
+/// The table of all current and removed members, by id. Cloning it is cheap, because clones share their data.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct MemberTable(OrdMap<u64, MemberRecord>);
 
@@ -190,8 +190,8 @@ impl MemberTable {
         self.get(id).cloned().ok_or(ApplyError::MemberNotFound)
     }
 
-    /// Returns the number of voters that have started at least once, and the total number of voters. Both exclude the
-    /// member `without`.
+    /// Counts the voters. Returns the number of voters that have started at least once, and the number of all voters.
+    /// If `without` holds a member id, that member is left out of both numbers.
     fn count_started_and_voters(&self, without: Option<u64>) -> (usize, usize) {
         let voters = self
             .present()
@@ -201,7 +201,7 @@ impl MemberTable {
         })
     }
 
-    /// Checks that no other member uses any of `peer_urls`.
+    /// Checks that none of `peer_urls` is used by a member other than the member `id`.
     fn check_urls(&self, id: u64, peer_urls: &[String]) -> Result<(), ApplyError> {
         let mut others = self.present().filter(|(other, _)| *other != id);
         let is_taken = others.any(|(_, other)| {
@@ -220,7 +220,8 @@ impl MemberTable {
     }
 }
 
-/// Checks that the `started` voters (those that have started at least once) are a majority of all `voters`.
+/// Checks that the voters that have started at least once form a majority. `started` is the number of those voters, and
+/// `voters` is the number of all voters.
 fn check_quorum(started: usize, voters: usize) -> Result<(), ApplyError> {
     if started > voters / 2 {
         Ok(())

@@ -7,11 +7,11 @@ use proptest::prelude::*;
 use proptest::sample::select;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Number of random permission sets that the test generates. Each is checked against every test range, which gives more
-/// than 100,000 checks per kind of request.
+/// Number of random sets of permissions that the test generates. Each set is checked against every test range. In
+/// total, this gives more than 100,000 checks for each kind of request.
 const GRANTS: u32 = 256;
 
-/// A set of sample keys as a bit mask: bit n stands for the n-th key that `probes` returns.
+/// A set of sample keys, stored as a bit mask. Bit `n` stands for the key at index `n` in the result of `sample_keys`.
 type SampleKeySet = u128;
 
 fn keys_of(range: &RawRange, probes: &[Bytes]) -> SampleKeySet {
@@ -20,8 +20,8 @@ fn keys_of(range: &RawRange, probes: &[Bytes]) -> SampleKeySet {
         .fold(0, |keys, (at, _)| keys | 1 << at)
 }
 
-/// Returns a state with auth enabled in which the user named `holder` has all of `roles`. The user `alice` always
-/// exists.
+/// Returns a state in which auth is enabled and the user named `holder` holds all of `roles`. The state also has a user
+/// `alice`, even if `holder` is a different user.
 fn state(roles: BTreeMap<RoleName, Vec<Permission>>, holder: &str) -> State {
     let user = UserRecord {
         roles: roles.keys().cloned().collect::<BTreeSet<_>>(),
@@ -62,8 +62,8 @@ fn compare(range: &RawRange) -> Compare {
     }
 }
 
-/// Returns one request of every kind on `range`, as tuples of the request, whether it needs read permission, and
-/// whether it needs write permission.
+/// Returns one request of every kind that operates on `range`. Each tuple holds the request, whether the request needs
+/// read permission, and whether it needs write permission.
 fn requests(range: &RawRange) -> Vec<(Op, bool, bool)> {
     let on_success = |op: TxnOp| Txn {
         success: vec![op],

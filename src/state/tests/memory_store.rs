@@ -16,7 +16,8 @@ pub(in crate::state) struct MemoryStore {
 }
 
 impl MemoryStore {
-    /// Creates a store that holds the state records in `image`, but no values of keys.
+    /// Creates an in-memory store from the records in `image`. An image contains no values of keys, so the new store
+    /// has none either.
     pub(in crate::state) fn from_image(image: StateImage) -> MemoryStore {
         MemoryStore {
             image,

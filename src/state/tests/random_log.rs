@@ -14,32 +14,36 @@ use std::collections::BTreeMap;
 const KEYS: [&[u8]; 5] = [b"\0", b"a", b"a\0", b"b", b"\xff"];
 const ENDS: [&[u8]; 6] = [b"", b"\0", b"a\0", b"b", b"b\0", b"\xff"];
 
-/// Recipe for the caller of a generated log entry. Revisions and tokens are given relative to the current state, so
-/// that the recipe works in any state.
+/// Description of the caller of a randomly generated log entry. It gives revisions and tokens relative to the current
+/// state, for example "two auth revisions ago". The same description can therefore be used in any state.
 #[derive(Clone, Debug)]
 enum CallerSpec {
     Internal,
     Anonymous,
-    /// A user with a client certificate. The number is how many auth revisions ago the member looked the user up.
+    /// A user who presents a client certificate. The number says how outdated the lookup of the user is: the member
+    /// looked the user up that many auth revisions before the current one.
     Certificate(UserName, u64),
-    /// A user with a JWT. The number is how far the JWT's auth revision lags behind the current one.
+    /// A user who presents a JWT. The number says how stale the JWT is: its auth revision is that much lower than the
+    /// current auth revision.
     Jwt(UserName, u64),
-    /// A caller that presents a previously issued simple token, which the number selects. The caller is anonymous if no
-    /// token has been issued.
+    /// A caller that presents a simple token. The number selects one of the tokens that have been issued so far. If no
+    /// token has been issued, the caller is anonymous.
     Token(usize),
 }
 
-/// Describes one entry of a generated log.
+/// Description of one entry of a randomly generated test log.
 #[derive(Clone, Debug)]
 enum LogStep {
     Request(CallerSpec, Op),
-    /// A login. A non-zero number simulates a login whose password was checked against outdated credentials: it is
-    /// subtracted from the user's current credential epoch.
+    /// A login. The `u64` is subtracted from the user's current credential epoch (the auth revision from which the
+    /// user's credentials are valid). A non-zero value thus simulates a login whose password was checked before the
+    /// user's credentials changed.
     Login(UserName, u64, TokenKind, TokenLimits),
-    /// A refresh of previously issued tokens, which the numbers select.
+    /// A log entry that refreshes tokens. Each number selects one of the tokens that have been issued so far.
     Refresh(CallerSpec, Vec<usize>),
-    /// An expiry of previously issued tokens. In each pair, the first number selects a token. The second is subtracted
-    /// from that token's refresh count, to simulate an expiry that was proposed before the latest refresh.
+    /// A log entry that expires previously issued tokens. Each pair stands for one token. The first number selects the
+    /// token. The second number is subtracted from the token's current refresh count. A non-zero second number thus
+    /// simulates an expiry that was proposed before the token's latest refresh.
     Expire(CallerSpec, Vec<(usize, u64)>),
     /// An empty raft entry.
     Empty,
@@ -232,7 +236,7 @@ impl TestMember {
         member
     }
 
-    /// Returns a copy of the member whose state is restored from its store, as after a restart.
+    /// Simulates a restart. Returns a copy of this member in which the state has been rebuilt from the member's store.
     fn restarted(&self) -> TestMember {
         TestMember {
             state: State::restore(self.store.image()),
@@ -372,7 +376,8 @@ fn records_allow(image: &StateImage, user: &UserName, key: &[u8], wanted: Permis
     user.roles.iter().any(role_gives)
 }
 
-/// Asserts that every user's read and write access to each test key matches the stored records.
+/// Asserts that the permission checks agree with the stored user and role records. This is tested for every user, for
+/// every test key, and for both reading and writing.
 fn assert_access_matches_records(member: &TestMember) {
     let image = member.state.image();
     if !image.meta.auth_enabled {
@@ -413,7 +418,8 @@ fn assert_access_matches_records(member: &TestMember) {
     }
 }
 
-/// Returns the parts of `image` that the auth hash covers.
+/// Returns the parts of `image` from which the hash of the auth store is computed: the auth metadata, the users, the
+/// roles and the tokens.
 fn auth_part(image: &StateImage) -> impl PartialEq + use<> {
     let StateMeta {
         auth_enabled,

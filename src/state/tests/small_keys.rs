@@ -4,8 +4,8 @@
 use crate::state::RawRange;
 use bytes::Bytes;
 
-/// Returns every key of one or two bytes over the alphabet `\x00 a b \xff`. The test ranges start and end at these same
-/// keys, so every range boundary is among them.
+/// Returns the test keys. These are all keys of one or two bytes that can be formed from the bytes `\x00`, `a`, `b` and
+/// `\xff`. Every test range starts and ends at one of these keys.
 fn keys() -> Vec<Bytes> {
     let letters = [0u8, b'a', b'b', 0xff];
     let mut keys: Vec<Vec<u8>> = letters.iter().map(|letter| vec![*letter]).collect();
@@ -16,8 +16,8 @@ fn keys() -> Vec<Bytes> {
     keys.into_iter().map(Bytes::from).collect()
 }
 
-/// Returns every combination of a test key and a range end: empty, unbounded, or another test key. Inverted ranges are
-/// included.
+/// Returns all key ranges that the tests use. Every test key is combined with every possible range end. A range end is
+/// empty (a single key), unbounded, or a test key. Ranges whose end sorts before their start are included.
 pub(in crate::state) fn raw_ranges() -> Vec<RawRange> {
     let mut ends = keys();
     ends.push(Bytes::new());
@@ -31,8 +31,9 @@ pub(in crate::state) fn raw_ranges() -> Vec<RawRange> {
         .collect()
 }
 
-/// Returns sample keys that are enough to tell any two test ranges apart: no range boundary lies between two
-/// neighbouring samples. They include keys of three bytes, which lie just above the range ends of two bytes.
+/// Returns the sample keys with which the tests probe key ranges. Any two different test ranges differ in at least one
+/// sample key, because every range boundary is itself a sample. The samples also include longer keys that sort just
+/// after each boundary. For example, a three-byte key sorts just after a two-byte range end.
 pub(in crate::state) fn sample_keys() -> Vec<Bytes> {
     let mut probes = keys();
     for key in keys() {

@@ -21,10 +21,11 @@ pub(super) enum V2KeyAccess<'a> {
 pub(super) enum V2AccessLevel {
     /// No access.
     Nothing,
-    /// Access only if the path is a directory or does not exist. A pattern such as `/a/*` gives this level for `/a/`:
-    /// it covers the directory's contents, but not a key named `/a`.
+    /// The caller may access the path only if the path is a directory or does not exist. For example, the pattern
+    /// `/a/*` gives this level of access to the path `/a/`. That pattern covers the contents of a directory `/a`, but
+    /// it does not cover a key named `/a`.
     Directory,
-    /// Access whether the path is a key or a directory.
+    /// The caller may access the path, no matter whether it is a key or a directory.
     Anything,
 }
 
@@ -54,8 +55,8 @@ impl V2KeyAccess<'_> {
     }
 }
 
-/// Returns the access that one of a role's key patterns gives to the keys in `scope`. A trailing `*` in the pattern
-/// matches any text. Only a pattern with a trailing `*` allows a recursive request.
+/// Returns the level of access that one key pattern of a role gives to the keys in `scope`. A `*` at the end of the
+/// pattern matches any text. A recursive request is allowed only by a pattern that ends with `*`.
 fn pattern_level(pattern: &str, scope: &V2KeyScope) -> V2AccessLevel {
     let path = scope.path.as_bytes();
     let (prefix, has_star) = match pattern.strip_suffix('*') {
@@ -101,8 +102,8 @@ impl V2AuthStore {
     /// Checks that the caller has the role `root`. Always passes while auth is disabled.
     ///
     /// # Errors
-    /// Returns [`V2Rejection::Denied`] if the caller is not an admin, and [`V2Rejection::Again`] if its password must be
-    /// verified again.
+    /// Returns [`V2Rejection::Denied`] if the caller is not an admin, and [`V2Rejection::Again`] if the caller's
+    /// password must be verified again.
     pub(super) fn check_admin(&self, caller: &Caller) -> Result<(), V2Rejection> {
         if !self.enabled || *caller == Caller::Decided {
             return Ok(());
@@ -113,7 +114,7 @@ impl V2AuthStore {
         is_admin.then_some(()).ok_or(V2Rejection::Denied)
     }
 
-    /// Resolves the caller to a user name, or to `None` for a guest.
+    /// Returns the name of the user that `caller` stands for, or `None` if the caller is a guest (an anonymous caller).
     fn resolve_user<'c>(&self, caller: &'c Caller) -> Result<Option<&'c UserName>, V2Rejection> {
         match caller {
             Caller::Guest | Caller::Decided => Ok(None),
@@ -128,9 +129,11 @@ impl V2AuthStore {
     }
 }
 
-/// The names of a v2 caller's roles, without their key patterns. With `--v2-auth=receiver`, the receiving member first
-/// looks up these names and later checks the roles' patterns. As in etcd, each of the two steps uses the member's
-/// latest state at that moment.
+/// The names of the roles that the caller of a v2 request holds. The key patterns of those roles are not included.
+///
+/// With `--v2-auth=receiver`, the member that receives a request authorises it in two steps. First it looks up these
+/// role names. Later it checks the request against the key patterns of the roles. As in etcd, each step uses the
+/// member's latest state, so the two steps may see different states.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum CallerRoles {
     /// The caller may access all keys, because it is an admin or auth is disabled.
@@ -140,7 +143,7 @@ pub enum CallerRoles {
 }
 
 impl V2State {
-    /// Resolves the caller to its roles.
+    /// Looks up the names of the roles that the v2 caller holds.
     ///
     /// # Errors
     /// Returns [`V2Rejection::Again`] if the caller's password must be verified again.
@@ -159,12 +162,12 @@ impl V2State {
         })
     }
 
-    /// Whether the given roles allow reading the v2 keys in `scope`.
+    /// Whether a caller who holds `caller_roles` is allowed to read the v2 keys in `scope`.
     pub fn lets_read(&self, caller_roles: &CallerRoles, scope: &V2KeyScope) -> bool {
         self.may_read(&self.access_of(caller_roles), scope)
     }
 
-    /// Whether the given roles allow `write`.
+    /// Whether a caller who holds `caller_roles` is allowed to make the v2 write `write`.
     pub fn lets_write(&self, caller_roles: &CallerRoles, write: &KeyWrite) -> bool {
         self.may_write(&self.access_of(caller_roles), write)
     }
@@ -185,8 +188,9 @@ impl V2State {
         }
     }
 
-    /// Whether `access` allows `write`. A caller with access to a directory's contents may create and delete the
-    /// directory, but may not write a value at its path.
+    /// Whether a caller with the given `access` may make the v2 write `write`. A caller who has access only to the
+    /// contents of a directory may create and delete that directory. Such a caller may not write a key at the
+    /// directory's own path.
     pub(super) fn may_write(&self, access: &V2KeyAccess<'_>, write: &KeyWrite) -> bool {
         match access.write_level(&write.scope()) {
             V2AccessLevel::Nothing => false,

@@ -32,13 +32,15 @@ pub struct AuthChangePlan {
 pub enum AuthChangeResponse {
     /// The change succeeded and returns no data.
     Done,
-    /// The user's name and roles after the change, and whether the user is reported as newly created.
+    /// Response to a change of a user. The fields are the user's name, the user's roles after the change, and whether
+    /// the response tells the client that the user was newly created.
     User(UserName, Option<Vec<RoleName>>, bool),
-    /// The role's name and key patterns after the change, and whether the role was newly created.
+    /// Response to a change of a role. The fields are the role's name, the role's key patterns after the change, and
+    /// whether the role was newly created.
     Role(RoleName, Role, bool),
 }
 
-/// Returns the key patterns that are reported for the built-in role `root`, which allows everything.
+/// Returns the built-in v2 role `root` as it is shown to clients. Its key patterns allow reading and writing all keys.
 pub(super) fn root_role() -> Role {
     let all = || Some(vec!["/*".to_owned()]);
     Role {
@@ -82,7 +84,8 @@ impl V2AuthStore {
         }
     }
 
-    /// Returns the roles of a user. The user `root` always holds the role `root`, even if it was revoked.
+    /// Returns the roles of a v2 user. For the user `root`, the result always includes the role `root`, even if that
+    /// role was revoked.
     pub(super) fn roles_of(&self, name: &UserName) -> Vec<RoleName> {
         let roles = self.users.get(name).and_then(|user| user.roles.clone());
         let mut roles = roles.unwrap_or_default();

@@ -20,15 +20,16 @@ pub struct Command {
 pub enum Caller {
     /// An anonymous caller, which gets the permissions of the role `guest`.
     Guest,
-    /// A user whose password was verified. The number is the v2 index at which that password was set, so that apply can
-    /// detect a password change in between.
+    /// A user whose password the receiving member has verified. The number is the v2 index at which that password was
+    /// set. When the request is applied, the number reveals whether the password has changed since it was verified.
     User(UserName, u64),
-    /// The common name (CN) of a client certificate. The caller is a guest if there is no such user.
+    /// A caller who is identified by the common name (CN) of a client certificate. If no v2 user has that name, the
+    /// caller is treated as a guest (an anonymous caller).
     Certificate(UserName),
     /// A caller whose password was not verified, because auth was disabled on the receiving member.
     Unverified,
-    /// A caller whose permissions the receiving member has already checked (`--v2-auth=receiver`), so that apply skips
-    /// the check.
+    /// A caller whose permissions have already been checked by the member that received the request
+    /// (`--v2-auth=receiver`). The permissions are not checked again when the request is applied.
     Decided,
 }
 
@@ -49,10 +50,11 @@ pub enum Op {
     /// Deletes all v2 keys and directories that have expired by this time, in nanoseconds since the Unix epoch. Clients
     /// cannot request this operation.
     Expire(i64),
-    /// Changes users, roles or the auth flag.
+    /// Changes a v2 user, changes a v2 role, or enables or disables v2 auth.
     Change(AuthChange),
-    /// Applies user and role writes that the receiving member computed in advance from its local state
-    /// (`--v2-auth=receiver`). As in etcd, they overwrite any change that was applied in between.
+    /// Applies writes to v2 users and roles that were computed in advance. The member that received the request
+    /// computed them from its local state (`--v2-auth=receiver`). As in etcd, these writes overwrite any change that
+    /// was applied after they were computed.
     Store(Vec<AuthWrite>),
 }
 
@@ -85,7 +87,8 @@ pub struct KeyWrite {
     pub recursive: bool,
     /// Expiry time of the key or directory, in nanoseconds since the Unix epoch.
     pub expires: Option<i64>,
-    /// Whether to update only the expiry time, keeping the value and not notifying watchers.
+    /// Whether the write only refreshes the expiry time. Such a write keeps the key's value and does not notify
+    /// watchers.
     pub refresh: bool,
     /// Preconditions of the write.
     pub conditions: V2WriteConditions,
@@ -135,20 +138,23 @@ impl KeyWrite {
 pub struct V2WriteConditions {
     /// Whether the key or directory must already exist (`prevExist`); `None` allows either.
     pub exists: Option<bool>,
-    /// Required current value (`prevValue`); empty allows any.
+    /// The value that the key must have for the write to succeed (`prevValue`). An empty value accepts any current
+    /// value.
     pub value: Bytes,
-    /// Required modified index (`prevIndex`); 0 allows any.
+    /// The modified index that the key must have for the write to succeed (`prevIndex`). A value of 0 accepts any
+    /// index.
     pub index: u64,
 }
 
 impl V2WriteConditions {
-    /// Whether the conditions include a required previous value (`prevValue`) or index (`prevIndex`).
+    /// Whether the write is conditional on the key's current value (`prevValue`) or on its current modified index
+    /// (`prevIndex`).
     fn has_comparison(&self) -> bool {
         !self.value.is_empty() || self.index != 0
     }
 }
 
-/// A change to the users, roles or auth flag of the v2 API.
+/// A change to the auth configuration of the v2 API. It changes a user, changes a role, or enables or disables auth.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum AuthChange {
     /// Enables v2 auth.
@@ -161,7 +167,7 @@ pub enum AuthChange {
     DeleteUser(UserName),
     /// Creates a role, or changes a role's key patterns.
     PutRole(RoleChange),
-    /// Deletes a role. Users that hold it keep its name in their list of roles.
+    /// Deletes a v2 role. The name of the role is not removed from the role lists of the users who hold it.
     DeleteRole(RoleName),
 }
 
@@ -172,12 +178,12 @@ pub struct UserChange {
     pub name: UserName,
     /// Hash of the new password, if the request sets one.
     pub password: Option<PasswordHash>,
-    /// Initial roles of a new user. `None` means that the request omitted the field. This is kept apart from an empty
-    /// list because responses show the difference.
+    /// Initial roles of a new user. `None` means that the request omitted the field. That case is not treated as an
+    /// empty list, because responses to clients distinguish the two.
     pub roles: Option<Vec<RoleName>>,
     /// Roles to grant to the user.
     pub grant: Vec<RoleName>,
-    /// Roles to revoke from the user, after the grants.
+    /// Roles to revoke from the user. They are revoked after the roles in `grant` have been granted.
     pub revoke: Vec<RoleName>,
 }
 
@@ -186,18 +192,18 @@ pub struct UserChange {
 pub struct RoleChange {
     /// Name of the role.
     pub name: RoleName,
-    /// Initial read and write key patterns of a new role.
+    /// The key patterns that the role may read and write, if this request creates the role.
     pub patterns: Role,
     /// Key patterns to add to the role.
     pub grant: Option<Role>,
-    /// Key patterns to remove from the role, after the additions.
+    /// Key patterns to remove from the role. They are removed after the patterns in `grant` have been added.
     pub revoke: Option<Role>,
 }
 
 /// One write that results from a v2 auth change.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum AuthWrite {
-    /// Enables or disables v2 auth.
+    /// Enables v2 auth if the value is `true`, and disables it if the value is `false`.
     Enabled(bool),
     /// Creates, updates or deletes a user.
     User(UserName, RecordChange<UserWrite>),
@@ -205,14 +211,14 @@ pub enum AuthWrite {
     Role(RoleName, RecordChange<Role>),
 }
 
-/// The creation, update or deletion of a v2 user or role record.
+/// A change to the stored record of a v2 user or a v2 role. The record is created, updated or deleted.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RecordChange<T> {
-    /// Creates the record, which must not exist.
+    /// Creates the record of the user or role. The record must not exist yet.
     Create(T),
-    /// Replaces the record, which must exist.
+    /// Replaces the record of the user or role. The record must already exist.
     Update(T),
-    /// Deletes the record.
+    /// Deletes the record of the user or role.
     Delete,
 }
 

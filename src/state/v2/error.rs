@@ -9,8 +9,8 @@ pub enum V2Rejection {
     /// The caller lacks a required permission.
     #[error("Insufficient credentials")]
     Denied,
-    /// The caller's password must be verified again: the password has changed, or auth was enabled, since the receiving
-    /// member checked the request. The request was not executed and must be retried.
+    /// The request was not executed and must be retried, so that the caller's password is verified again. After the
+    /// receiving member checked the request, either the password was changed or auth was enabled.
     #[error("the credentials have to be looked at again")]
     Again,
     /// The operation on a key or directory failed.
@@ -25,9 +25,9 @@ pub enum V2Rejection {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{fault:?}: {cause}")]
 pub struct KeyError {
-    /// Kind of error.
+    /// The kind of error that occurred, for example that the key does not exist.
     pub fault: KeyErrorKind,
-    /// The path concerned, or details of the failure.
+    /// The path that the error is about. For some kinds of error, this holds details of the failure instead.
     pub cause: String,
     /// The v2 index at the time of the error.
     pub index: u64,
@@ -50,14 +50,14 @@ pub enum KeyErrorKind {
     RootIsReadOnly,
     /// The directory is not empty.
     NotEmpty,
-    /// A watch asked for events from an index that has already been evicted from the event history.
+    /// A watch asked to start at a v2 index whose events have already been evicted from the event history.
     Cleared,
 }
 
 /// Error of an operation on v2 users or roles, with etcd's message.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum AuthError {
-    /// Auth cannot be enabled without a user `root`, which is needed to disable it again.
+    /// Auth cannot be enabled, because the user `root` does not exist. That user is needed to disable auth again.
     #[error("No root user available, please create one")]
     NoRootUser,
     /// Auth is already enabled.
@@ -69,7 +69,7 @@ pub enum AuthError {
     /// The user to create already exists.
     #[error("User {0} already exists.")]
     UserExists(UserName),
-    /// The user to create has no password.
+    /// The request to create this user did not include a password.
     #[error("Cannot create user {0} with an empty password")]
     NoPassword(UserName),
     /// The user to read or change does not exist.
@@ -105,10 +105,10 @@ pub enum AuthError {
     /// The request would not change the role.
     #[error("Role not updated. Use grant/revoke to update the role.")]
     RoleUnchanged,
-    /// The read permission to grant is a key pattern that the role already has.
+    /// The request grants read permission on this key pattern, but the role already has that permission.
     #[error("Granting duplicate read permission {0}")]
     ReadIsGranted(String),
-    /// The write permission to grant is a key pattern that the role already has.
+    /// The request grants write permission on this key pattern, but the role already has that permission.
     #[error("Granting duplicate write permission {0}")]
     WriteIsGranted(String),
     /// A key pattern of the role is the empty string.

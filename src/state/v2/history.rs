@@ -9,14 +9,14 @@ use std::collections::BTreeMap;
 /// Maximum number of events in the history, as in etcd.
 const EVENTS_MAX: usize = 1000;
 
-/// Maximum total size of the values in the history, in bytes. Without it, 1000 changes of large keys could take a
-/// gigabyte.
+/// Maximum total size in bytes of the values in the v2 event history. Without this limit, the history's 1000 events
+/// could take a gigabyte if the values are large.
 const BYTES_MAX: usize = 64 << 20;
 
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct EventHistory {
     events: OrdMap<u64, V2KeyEvent>,
-    /// Total size of the values in `events`.
+    /// Total size in bytes of the key values that the events in `events` contain.
     bytes: usize,
 }
 
@@ -57,7 +57,8 @@ impl EventHistory {
         }
     }
 
-    /// Returns the events with a v2 index of `index` or higher that a watch on `scope` should receive.
+    /// Returns the events that a watch on `scope` should receive, starting at the v2 index `index`. Each event is
+    /// paired with its own v2 index.
     pub(super) fn events_for<'a>(
         &'a self,
         scope: &V2KeyScope,
@@ -69,9 +70,9 @@ impl EventHistory {
     }
 }
 
-/// Whether a watch on `scope` should receive `event`. A watch receives changes of the watched path itself and the
-/// removal of any directory above it. A recursive watch also receives changes of descendants, except hidden ones (names
-/// that start with `_`).
+/// Whether a watch on `scope` should receive `event`. Every watch receives the changes of the watched path itself. It
+/// also receives the removal of any directory above that path. A recursive watch additionally receives the changes of
+/// the path's descendants, unless they are hidden (their names start with `_`).
 fn matches_watch(event: &V2KeyEvent, scope: &V2KeyScope) -> bool {
     let V2KeyScope {
         path, recursive, ..

@@ -19,12 +19,13 @@ pub struct NodeListing {
 }
 
 impl V2State {
-    /// Reads a v2 key or directory. For a directory, the result includes its children, or all descendants if `scope` is
-    /// recursive. It omits those that are hidden (names that start with `_`) and those that the caller may not read.
+    /// Reads a v2 key or directory. For a directory, the result includes its children, or all its descendants if
+    /// `scope` is recursive. The result omits hidden entries, whose names start with `_`. It also omits entries that
+    /// the caller may not read.
     ///
     /// # Errors
-    /// Returns [`V2Rejection::Denied`] if the caller may not read `scope`, [`V2Rejection::Again`] if its password must be
-    /// verified again, and [`V2Rejection::Key`] if the path cannot be resolved.
+    /// Returns [`V2Rejection::Denied`] if the caller may not read `scope`, [`V2Rejection::Again`] if the caller's
+    /// password must be verified again, and [`V2Rejection::Key`] if the path cannot be resolved.
     pub fn read(&self, caller: &Caller, scope: &V2KeyScope) -> Result<NodeListing, V2Rejection> {
         let access = self.auth.access(caller)?;
         if !self.may_read(&access, scope) {
@@ -44,8 +45,8 @@ impl V2State {
         })
     }
 
-    /// Lists the children of `path` that are not hidden and that `access` allows reading. The recursion is bounded by
-    /// the maximum path depth.
+    /// Lists the children of the directory `path`. Hidden children are omitted, and so are children that `access` does
+    /// not allow the caller to read. The depth of the recursion is limited, because paths have a maximum depth.
     fn listing(&self, path: &Path, recursive: bool, access: &V2KeyAccess<'_>) -> Vec<NodeListing> {
         let is_visible = |(path, node): &(&Path, &V2TreeNode)| {
             let scope = V2KeyScope {
@@ -70,15 +71,16 @@ impl V2State {
     /// each event.
     ///
     /// # Errors
-    /// Returns [`V2Rejection::Denied`] if the caller may not read `scope`, and [`V2Rejection::Again`] if its password must be
-    /// verified again.
+    /// Returns [`V2Rejection::Denied`] if the caller may not read `scope`, and [`V2Rejection::Again`] if the caller's
+    /// password must be verified again.
     pub fn check_watch(&self, caller: &Caller, scope: &V2KeyScope) -> Result<(), V2Rejection> {
         let level = self.auth.access(caller)?.read_level(scope);
         let can_read = level != V2AccessLevel::Nothing;
         can_read.then_some(()).ok_or(V2Rejection::Denied)
     }
 
-    /// Returns the first event from `index` on that matches `scope` and that the caller may see, with its index.
+    /// Returns the next event for a watch on `scope`, together with the event's v2 index. This is the first event at or
+    /// after `index` that matches `scope` and that the caller may see.
     ///
     /// # Errors
     /// Returns [`V2Rejection::Denied`] or [`V2Rejection::Again`] if the caller is not authorised, and [`KeyErrorKind::Cleared`] if

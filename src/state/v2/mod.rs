@@ -39,8 +39,8 @@ pub use crate::deprecated::state_v2::*;
 /// Replicated state of the v2 API at one log index.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct V2State {
-    /// The v2 metadata in its stored form. It includes whether auth is enabled, but permission checks read that flag
-    /// from [`V2AuthStore`].
+    /// The metadata of the v2 state, in the form in which it is stored. The metadata includes a flag for whether auth
+    /// is enabled. Permission checks do not use that flag; they use the one in [`V2AuthStore`].
     meta: V2StateMeta,
     tree: NodeTree,
     auth: V2AuthStore,
@@ -50,10 +50,10 @@ pub struct V2State {
 /// The response to a v2 command that was applied successfully.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum V2Response {
-    /// Response to [`Op::Write`]: the resulting event, and whether the caller is permitted to see the key's previous
-    /// value in it.
+    /// Response to [`Op::Write`]. The first field is the event that the write produced. The second field says whether
+    /// the caller is allowed to see the key's previous value, which that event may contain.
     Written(V2KeyEvent, bool),
-    /// Response to [`Op::Change`], a change of v2 users, roles or the auth flag.
+    /// Response to [`Op::Change`], which changes a v2 user, changes a v2 role, or enables or disables v2 auth.
     Changed(AuthChangeResponse),
     /// Response to any command that returns no data.
     Done,

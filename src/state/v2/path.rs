@@ -18,7 +18,8 @@ pub struct Path(Arc<[u8]>);
 pub struct V2KeyScope {
     /// Path of the key or directory.
     pub path: Path,
-    /// Whether the path had a trailing slash. `/a/` addresses the directory `/a`, but not a key of that name.
+    /// Whether the path in the request ended with a slash. A path such as `/a/` can address a directory `/a`, but never
+    /// a key named `/a`.
     pub slash: bool,
     /// Whether the request also covers all descendants.
     pub recursive: bool,
@@ -72,8 +73,8 @@ impl Path {
         name.is_some_and(|name| name.starts_with(b"_"))
     }
 
-    /// Whether a recursive listing of the directory `other` omits this path, because one of its segments below `other`
-    /// starts with `_`.
+    /// Whether this path is hidden in a recursive listing of the directory `other`. It is hidden if any of its segments
+    /// below `other` starts with `_`. For example, `/a/_b/c` is hidden below `/a`, but not below `/a/_b`.
     pub(super) fn is_hidden_below(&self, other: &Path) -> bool {
         let rest = self.rest_below(other).unwrap_or_default();
         segments(rest).any(|name| name.starts_with(b"_"))

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 /// A key or a directory in the v2 tree.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct V2TreeNode {
-    /// The node's value if it is a key, or `Directory` if it is a directory.
+    /// The content of the node: either the value of a key, or `Directory`.
     pub content: V2NodeContent,
     /// The v2 index (change sequence number) at which the key or directory was created.
     pub created: u64,
@@ -22,7 +22,7 @@ pub struct V2TreeNode {
 /// The content of a node in the v2 tree: either a key's value or a directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum V2NodeContent {
-    /// A key with this value.
+    /// The node is a key, and this is its value.
     Value(Bytes),
     /// A directory, which contains other nodes.
     Directory,
@@ -57,11 +57,11 @@ pub enum V2EventAction {
     Create,
     /// The value or expiry time of an existing key or directory was changed.
     Update,
-    /// A key was updated after a comparison of its value or index.
+    /// A key was updated by a conditional request, because the key had the expected value or modified index.
     CompareAndSwap,
     /// A client deleted a key or directory.
     Delete,
-    /// A key was deleted after a comparison of its value or index.
+    /// A key was deleted by a conditional request, because the key had the expected value or modified index.
     CompareAndDelete,
     /// A key or directory was deleted because its TTL ran out.
     Expire,
@@ -91,7 +91,8 @@ pub struct V2KeyEvent {
 }
 
 impl V2KeyEvent {
-    /// Whether the event concerns a key, as opposed to only a directory, before or after the change.
+    /// Whether the changed node holds a value before or after the change. This is true if the node was or is a key, and
+    /// false if the event involves only a directory.
     pub(super) fn has_value(&self) -> bool {
         let mut nodes = [Some(&self.node), self.previous.as_ref()].into_iter();
         nodes.any(|node| node.is_some_and(|node| !node.is_directory()))
@@ -103,22 +104,22 @@ impl V2KeyEvent {
 pub struct User {
     /// Hash of the user's password.
     pub password: PasswordHash,
-    /// The v2 index at which the password was set. Apply uses it to detect requests that were verified against an
-    /// earlier password.
+    /// The v2 index (change sequence number) at which the password was set. When a request is applied, this index
+    /// reveals whether the request was authenticated with an earlier password.
     pub password_index: u64,
-    /// Names of the user's roles. The roles need not exist. `None` means that the list has never been set; responses
-    /// show this differently from an empty list.
+    /// Names of the user's roles. A name may refer to a role that does not exist. `None` means that the list has never
+    /// been set. Responses to clients distinguish that case from an empty list.
     pub roles: Option<Vec<RoleName>>,
 }
 
 /// A v2 role: patterns of the keys that its holders may read and write.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Role {
-    /// Patterns of readable keys. `None` means that the list has never been set; responses show this differently from
-    /// an empty list.
+    /// Patterns of the keys that the role may read. `None` means that the list has never been set. Responses to clients
+    /// distinguish that case from an empty list.
     pub read: Option<Vec<String>>,
-    /// Patterns of writable keys. `None` means that the list has never been set; responses show this differently from
-    /// an empty list.
+    /// Patterns of the keys that the role may write. `None` means that the list has never been set. Responses to
+    /// clients distinguish that case from an empty list.
     pub write: Option<Vec<String>>,
 }
 
@@ -129,13 +130,13 @@ pub struct V2StateMeta {
     pub index: u64,
     /// Whether v2 auth is enabled.
     pub auth_enabled: bool,
-    /// Lowest v2 index from which watchers can still be sent every event. Earlier events have been evicted from the
-    /// history.
+    /// The lowest v2 index at which a watch can still start without missing an event. Events with a lower index have
+    /// been evicted from the event history.
     pub told_from: u64,
 }
 
-/// Metadata before the first change. The v2 index starts at 3 to match a new single-member etcd cluster, which makes
-/// three internal changes at startup.
+/// The metadata of a v2 state to which no change has been applied yet. The v2 index starts at 3. This matches a new
+/// single-member etcd cluster, because etcd makes three internal changes when it starts.
 impl Default for V2StateMeta {
     fn default() -> V2StateMeta {
         V2StateMeta {
@@ -149,15 +150,15 @@ impl Default for V2StateMeta {
 /// A write to one database row of the v2 state. It holds the row's new contents, or `None` if the row is deleted.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum V2Row {
-    /// The v2 metadata.
+    /// Stores the metadata of the v2 state, such as the v2 index.
     Meta(V2StateMeta),
-    /// A key or directory, by path.
+    /// Stores the key or directory at this path. If the node is `None`, its row is deleted.
     Node(Path, Option<V2TreeNode>),
-    /// A user, by name.
+    /// Stores the user with this name. If the user is `None`, its row is deleted.
     User(UserName, Option<User>),
-    /// A role, by name.
+    /// Stores the role with this name. If the role is `None`, its row is deleted.
     Role(RoleName, Option<Role>),
-    /// An event of the history, by index.
+    /// Stores the event with this v2 index in the event history. If the event is `None`, its row is deleted.
     Event(u64, Option<V2KeyEvent>),
 }
 
@@ -172,7 +173,8 @@ pub struct V2StateImage {
     pub users: BTreeMap<UserName, User>,
     /// Roles by name.
     pub roles: BTreeMap<RoleName, Role>,
-    /// The event history, by index.
+    /// Recent v2 events, which are kept for watchers. The map key is the v2 index (change sequence number) of the
+    /// event.
     pub events: BTreeMap<u64, V2KeyEvent>,
 }
 

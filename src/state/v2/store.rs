@@ -8,15 +8,16 @@ use super::record::{Role, User, V2Row};
 use crate::state::name::{ROOT, RoleName, UserName};
 use crate::state::password::PasswordHash;
 
-/// A v2 user's name, with the name and key patterns of each of the user's roles that exists.
+/// A v2 user's name and the user's roles. Each role is given with its name and its key patterns. Roles that do not
+/// exist are left out.
 pub(super) type UserWithRoles = (UserName, Vec<(RoleName, Role)>);
 
 impl V2State {
     /// Applies the writes of an auth change. Each write increments the v2 index.
     ///
     /// # Errors
-    /// Returns an [`AuthError`], before anything is written, if a record to create already exists or a record to update
-    /// or delete does not.
+    /// Returns an [`AuthError`] if a record that is to be created already exists, or if a record that is to be updated
+    /// or deleted does not exist. Nothing is written in that case.
     pub(super) fn apply_auth_writes(
         &mut self,
         writes: Vec<AuthWrite>,
@@ -75,8 +76,9 @@ impl V2State {
         }
     }
 
-    /// Builds the stored record of a user. If the password is unchanged, the record keeps its `password_index`, so that
-    /// requests in flight that were verified against that password stay valid.
+    /// Builds the record to store for a v2 user. If `write` does not change the password, the record keeps its old
+    /// `password_index` (the v2 index at which the password was set). Requests in flight that were authenticated with
+    /// that password then stay valid.
     fn user_record(&self, name: &UserName, write: UserWrite) -> User {
         let UserWrite { password, roles } = write;
         let known = self.auth.users.get(name);
@@ -88,8 +90,8 @@ impl V2State {
         }
     }
 
-    /// Validates an auth change and computes its writes without applying them, for `--v2-auth=receiver`. It does not
-    /// check the caller's permissions.
+    /// Validates a change of v2 users, roles or auth status, and computes the writes for it without applying them. This
+    /// is used with `--v2-auth=receiver`. The function does not check the caller's permissions.
     ///
     /// # Errors
     /// Returns [`V2Rejection::Auth`] if the change is not valid in this state.
@@ -97,8 +99,8 @@ impl V2State {
         Ok(self.auth.plan(change)?)
     }
 
-    /// Returns a user's password hash and the v2 index at which it was set, or `None` for an unknown user. After
-    /// verifying the password, the caller puts that index into [`Caller::User`].
+    /// Returns a user's password hash, and the v2 index at which the password was set. Returns `None` for an unknown
+    /// user. The code that verifies the password must then put the returned index into [`Caller::User`].
     pub fn password(&self, name: &UserName) -> Option<(PasswordHash, u64)> {
         let user = self.auth.users.get(name)?;
         Some((user.password.clone(), user.password_index))
@@ -113,11 +115,12 @@ impl V2State {
         self.auth.check_admin(caller)
     }
 
-    /// Returns all users with their roles, omitting roles that do not exist.
+    /// Returns all v2 users, each with the roles that the user holds. A role name that refers to no existing role is
+    /// omitted.
     ///
     /// # Errors
-    /// Returns [`V2Rejection::Denied`] if the caller is not an admin, and [`V2Rejection::Again`] if its password must be
-    /// verified again.
+    /// Returns [`V2Rejection::Denied`] if the caller is not an admin, and [`V2Rejection::Again`] if the caller's
+    /// password must be verified again.
     pub fn users(&self, caller: &Caller) -> Result<Vec<UserWithRoles>, V2Rejection> {
         self.auth.check_admin(caller)?;
         let with_roles = |name: &UserName| {
@@ -153,8 +156,8 @@ impl V2State {
     /// Returns all roles, including the built-in role `root`.
     ///
     /// # Errors
-    /// Returns [`V2Rejection::Denied`] if the caller is not an admin, and [`V2Rejection::Again`] if its password must be
-    /// verified again.
+    /// Returns [`V2Rejection::Denied`] if the caller is not an admin, and [`V2Rejection::Again`] if the caller's
+    /// password must be verified again.
     pub fn roles(&self, caller: &Caller) -> Result<Vec<(RoleName, Role)>, V2Rejection> {
         self.auth.check_admin(caller)?;
         let stored = self.auth.roles.iter();

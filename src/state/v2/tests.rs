@@ -10,7 +10,7 @@ struct V2Fixture {
     stored: V2StateImage,
 }
 
-/// Starts at index 0, so that the first change has index 1.
+/// Creates a fixture whose v2 index starts at 0, so that the first change has index 1.
 impl Default for V2Fixture {
     fn default() -> V2Fixture {
         let meta = V2StateMeta {
@@ -59,8 +59,8 @@ impl V2Fixture {
         self.apply(Caller::Guest, Op::Change(change))
     }
 
-    /// Creates a user and a role, both called `name`, where the role has the given read and write key patterns. Returns
-    /// the user as a caller.
+    /// Creates a role with the given `read` and `write` key patterns, and a user who holds that role. Both are called
+    /// `name`. Returns a `Caller` for the new user.
     fn user(&mut self, name: &str, read: &[&str], write: &[&str]) -> Caller {
         let list = |patterns: &[&str]| Some(patterns.iter().map(|&text| text.to_owned()).collect());
         let role = RoleChange {
@@ -77,7 +77,7 @@ impl V2Fixture {
         self.caller(name)
     }
 
-    /// Returns the first event from `index` on that a watch by `caller` receives.
+    /// Returns the first event at or after the v2 index `index` that `caller` receives when it watches `keys`.
     fn next_event(
         &self,
         caller: &Caller,
@@ -89,7 +89,7 @@ impl V2Fixture {
         self.state.next_event(caller, &scope, index)
     }
 
-    /// Returns a caller for the user `name`, verified against the user's current password.
+    /// Returns a `Caller` that stands for the user `name`, as if the user had authenticated with the current password.
     fn caller(&self, name: &str) -> Caller {
         let (_, index) = self.state.password(&name.into()).unwrap();
         Caller::User(name.into(), index)

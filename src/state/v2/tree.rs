@@ -38,8 +38,8 @@ impl NodeTree {
         self.nodes.clone().into_iter().collect()
     }
 
-    /// Returns the node at `path`. On failure, the error names the first prefix of the path that is missing or is not a
-    /// directory.
+    /// Returns the node at `path`. If the lookup fails, the error holds the prefix of `path` at which it failed. That
+    /// prefix either does not exist, or is a key where a directory is needed.
     pub(super) fn find(&self, path: &Path) -> Result<V2TreeNode, PathError> {
         let mut found = ROOT;
         let mut parent = Path::root();

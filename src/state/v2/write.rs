@@ -73,8 +73,8 @@ impl V2State {
         }
     }
 
-    /// Writes a new key or directory at `path`, and creates any missing ancestor directories. `before` is the node that
-    /// it replaces, if any.
+    /// Writes a new key or directory at `path`, and creates any missing ancestor directories. If the write replaces an
+    /// existing node, `before` is that node.
     fn put_new(
         &mut self,
         write: &KeyWrite,
@@ -180,7 +180,7 @@ impl V2State {
         Ok(self.remove_subtree(action, path.clone(), before, rows))
     }
 
-    /// Removes a node and all of its descendants.
+    /// Removes the v2 key or directory at `path`, together with everything below it.
     fn remove_subtree(
         &mut self,
         action: V2EventAction,
@@ -215,8 +215,10 @@ impl V2State {
         found.map_err(|(fault, error_path)| self.error(fault, &error_path))
     }
 
-    /// Checks the write's `prevValue` and `prevIndex` conditions against `node`. The error text follows etcd's format:
-    /// a value mismatch is listed before an index mismatch, and each shows the expected before the actual.
+    /// Checks the write's `prevValue` and `prevIndex` conditions against `node`.
+    ///
+    /// The error text follows etcd's format. Each mismatch is shown as `[expected != actual]`. If both conditions fail,
+    /// the value mismatch comes before the index mismatch.
     fn compare(&self, write: &KeyWrite, node: &V2TreeNode) -> Result<(), KeyError> {
         let (value, index) = (&write.conditions.value, write.conditions.index);
         let mut mismatches = Vec::new();
@@ -237,8 +239,8 @@ impl V2State {
         rows.push(V2Row::Node(path, Some(node)));
     }
 
-    /// Increments the v2 index and builds the event for a change. The event is also added to the history that watchers
-    /// read, unless `silent` is set, as it is for a TTL refresh.
+    /// Increments the v2 index and builds the event that describes a change. Unless `silent` is set, the event is also
+    /// added to the history that watchers read. `silent` is set when a write only refreshes a TTL.
     fn record_event(
         &mut self,
         silent: bool,

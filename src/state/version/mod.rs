@@ -12,18 +12,20 @@ pub struct Version {
 }
 
 impl Version {
-    /// Version of members that do not report one: 0.1.0 and earlier builds.
+    /// The version that is assumed for a member that does not report its version. Such a member runs Gatehouse 0.1.0 or
+    /// an earlier build.
     pub const OLDEST: Version = Version::new(0, 1);
 
-    /// First version in which members report their version to each other. It adds the v2 API.
+    /// Gatehouse 0.2. This is the first version in which members report their version to each other. It is also the
+    /// first version with the v2 API.
     pub const V0_2: Version = Version::new(0, 2);
 
-    /// First version in which a compaction at revision N keeps the deletions made at N itself, so that a watch that
-    /// starts at N sees them.
+    /// Gatehouse 0.3. From this version on, a compaction at revision N keeps the deletions that were made at revision
+    /// N. A watch that starts at revision N therefore still sees those deletions.
     pub const V0_3: Version = Version::new(0, 3);
 
-    /// First version in which applying a compaction only makes old revisions unreadable. Each member then deletes the
-    /// obsolete key versions in the background.
+    /// Gatehouse 0.4. From this version on, applying a compaction deletes nothing; it only makes the old revisions
+    /// unreadable. Each member then deletes the obsolete key versions in the background.
     pub const V0_4: Version = Version::new(0, 4);
 
     /// Version of this build.
@@ -39,7 +41,7 @@ impl Version {
         "3.6.0"
     }
 
-    /// Encodes the version as a number that sorts in the same order as the versions. `OLDEST` is encoded as 0.
+    /// Encodes the version as a number. A later version gets a higher number. `OLDEST` is encoded as 0.
     pub fn number(self) -> u32 {
         match self {
             Version::OLDEST => 0,

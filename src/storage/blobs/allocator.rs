@@ -4,27 +4,31 @@
 use super::BlobRef;
 use std::ops::Range;
 
-/// Size in bytes of an allocation block.
+/// Size in bytes of a block, the unit in which free space in the blob file is tracked.
 const BLOCK: u64 = if cfg!(simulated) { 16 } else { 1 << 10 };
 
-/// Allocator for the blob file, with a reference count per block.
+/// Space allocator for the blob file. It divides the file into fixed-size blocks, and keeps a reference count for each
+/// block.
 #[derive(Debug, Default)]
 pub(super) struct BlobAllocator {
-    /// Number of blob references that overlap each block, fully or partly.
+    /// Reference count of each block of the blob file. A blob reference counts for every block that its bytes overlap,
+    /// even partly.
     ref_counts: Vec<u32>,
     /// Number of blocks without any reference.
     free: usize,
-    /// The free byte range from which the next blobs are allocated.
+    /// Contiguous range of free bytes in the blob file. New blobs are allocated from the start of this range.
     run: Range<u64>,
-    /// Number of free blocks that the last search for free space skipped, because they were in gaps that were too
-    /// small.
+    /// Number of free blocks that lay in gaps in the blob file when a search for a large enough gap last failed. The
+    /// allocator does not search again until it has more free blocks than this.
     skipped: usize,
-    /// Whether the set of live blobs is still unknown, as it is while the store is being opened.
+    /// Whether the allocator does not know yet which blocks of the file are in use. This is the case while the store is
+    /// being opened.
     is_unknown: bool,
 }
 
 impl BlobAllocator {
-    /// Creates an allocator for a file of `len` bytes with unknown contents. New blobs are appended.
+    /// Creates an allocator for a blob file of `len` bytes, when it is not yet known which parts of the file are in
+    /// use. This allocator reuses no space, and places every new blob at the end of the file.
     pub(super) fn append_only(len: u64) -> BlobAllocator {
         BlobAllocator {
             ref_counts: vec![1; blocks(0..len).len()],
@@ -34,7 +38,8 @@ impl BlobAllocator {
         }
     }
 
-    /// Allocates `len` bytes as soon after the previous allocation as possible, and returns their offset.
+    /// Allocates `len` bytes in the blob file, and returns their offset. The bytes are placed as close behind the
+    /// previous allocation as free space allows.
     pub(super) fn allocate(&mut self, len: u64) -> u64 {
         if self.run.end - self.run.start < len {
             self.run = self.next_run(len);
@@ -45,8 +50,10 @@ impl BlobAllocator {
         offset
     }
 
-    /// Switches from appending new blobs to placing them in free gaps, once a quarter of the file is free. The switch
-    /// also requires that the free space has grown since the last search for gaps.
+    /// Decides whether new blobs should fill free gaps in the blob file instead of being appended to the file.
+    ///
+    /// The allocator switches to filling gaps when two conditions hold. First, at least a quarter of the file is free.
+    /// Second, the free space has grown by more than an eighth since the last search that found no usable gap.
     pub(super) fn maybe_reuse_gaps(&mut self) {
         let is_at_end = self.run.end == u64::MAX;
         let is_worth_it = self.free > self.skipped + self.skipped / 8;
@@ -55,7 +62,8 @@ impl BlobAllocator {
         }
     }
 
-    /// Records that a row refers to `blob`, which may be part of a larger blob.
+    /// Records that one more table row refers to the bytes of `blob`. These bytes may lie inside a larger blob, as a
+    /// value lies inside its log entry.
     pub(super) fn add_reference(&mut self, blob: BlobRef) {
         self.add(blob.offset..blob.end());
     }
@@ -79,14 +87,15 @@ impl BlobAllocator {
         self.free as u64 * BLOCK
     }
 
-    /// Makes the next allocation start at the first free gap in the file. Returns the size in bytes that the file would
-    /// have without gaps.
+    /// Prepares the allocator for defragmentation, by making the next allocation search for free space from the start
+    /// of the file. Returns the size in bytes that the file would have if it had no gaps.
     pub(super) fn begin_packing(&mut self) -> u64 {
         self.run = 0..0;
         (self.ref_counts.len() - self.free) as u64 * BLOCK
     }
 
-    /// Drops the free blocks at the end, and returns the length to which the file can be truncated.
+    /// Removes the free blocks at the end of the blob file from the allocator. Returns the length in bytes to which the
+    /// caller can truncate the file.
     pub(super) fn trim(&mut self) -> u64 {
         let used = self.ref_counts.iter().rposition(|uses| *uses > 0);
         let used = used.map_or(0, |last| last + 1);
@@ -108,8 +117,8 @@ impl BlobAllocator {
         }
     }
 
-    /// Returns the next free gap that has room for `len` bytes. If there is none, returns the unbounded range after the
-    /// last allocated block.
+    /// Returns the byte range of the next free gap in the blob file that has room for `len` bytes. If there is no such
+    /// gap, returns a range that starts after the last allocated block and ends at `u64::MAX`.
     fn next_run(&mut self, len: u64) -> Range<u64> {
         let wanted = usize::try_from(len.div_ceil(BLOCK)).unwrap_or(usize::MAX);
         let from = usize::try_from(self.run.end / BLOCK).unwrap_or(usize::MAX);

@@ -8,19 +8,21 @@ use std::io;
 /// Size in bytes of the buffer that combines adjacent blob writes.
 const BUFFER_BYTES: usize = 1 << 20;
 
-/// The blob writes and releases of one store transaction. Dropping it without a commit rolls them back.
+/// The changes that one store transaction makes to the blob file: the blobs that it writes and the blobs that it stops
+/// using. If the change set is dropped before the transaction has committed, these changes are rolled back.
 pub(in crate::storage) struct BlobChangeSet {
     blobs: BlobFile,
-    /// Blob references of the rows that the transaction writes.
+    /// References to the blobs that this transaction's new rows point to.
     acquired: Vec<BlobRef>,
-    /// Blob references of the rows that the transaction removes.
+    /// References to the blobs that were used by the rows which this transaction removes.
     freed: Vec<BlobRef>,
     /// The last blob that the transaction wrote.
     last: Option<BlobRef>,
-    /// The blob that the store will refer to so that startup can detect an outdated copy of the blob file. It is `None`
-    /// if this transaction keeps the previous one.
+    /// The new witness blob, or `None` if this transaction does not change the witness blob. The witness blob is the
+    /// last blob written before a sync of the store. If startup cannot read that blob, the blob file is an outdated
+    /// copy.
     witness: Option<BlobRef>,
-    /// Bytes that are not written yet. They belong at file offset `buffer_at`.
+    /// Blob data that has not been written to the blob file yet. It will be written at the file offset `buffer_at`.
     buffer: Vec<u8>,
     buffer_at: u64,
 }
@@ -63,7 +65,8 @@ impl BlobChangeSet {
         Ok(blob)
     }
 
-    /// Writes the data of log entry `index` to the blob file, unless it is already there.
+    /// Writes `bytes`, the data of the log entry at `index`, to the blob file, and returns a reference to them. If the
+    /// blob file already has that data, nothing is written.
     ///
     /// # Errors
     /// Returns an I/O error if the write fails.
@@ -77,8 +80,9 @@ impl BlobChangeSet {
         Ok(blob)
     }
 
-    /// Returns a blob reference for `value`. If `value` is part of a log entry that is already in the blob file, the
-    /// reference points into that entry. Otherwise `value` is written as a new blob.
+    /// Returns a reference to the bytes of `value` in the blob file, and writes them there only if necessary. If
+    /// `value` is a slice of a log entry that is already in the blob file, the reference points into that entry's blob.
+    /// Otherwise `value` is written as a new blob.
     ///
     /// # Errors
     /// Returns an I/O error if the write fails.
@@ -104,9 +108,11 @@ impl BlobChangeSet {
         self.freed.push(blob);
     }
 
-    /// Selects and returns the blob by which startup will detect an outdated copy of the blob file (the witness). It is
-    /// the last blob written, and the store saves a reference to it when it is synced. Returns `None` if no blob was
-    /// written since the last sync.
+    /// Makes the most recently written blob the new witness blob, and returns it. Returns `None` if no blob has been
+    /// written since the store was last synced.
+    ///
+    /// The store saves a reference to the witness blob when it is synced. If startup cannot read that blob, the blob
+    /// file is an outdated copy.
     pub(in crate::storage) fn new_witness(&mut self) -> Option<BlobRef> {
         let state = self.blobs.state();
         let (last, old) = (self.last.or(state.last), state.witness);
@@ -118,14 +124,17 @@ impl BlobChangeSet {
         self.witness
     }
 
-    /// Records that defragmentation has moved the witness blob to `to`. The witness is the blob that startup reads to
-    /// detect an outdated copy of the blob file.
+    /// Records that defragmentation has moved the witness blob to the location `to`. The witness blob is the last blob
+    /// that was written before the store was synced. If startup cannot read that blob, the blob file is an outdated
+    /// copy.
     pub(super) fn witness_moved(&mut self, to: Option<BlobRef>) {
         self.witness = to;
     }
 
-    /// Writes the buffered bytes to the blob file. If `durably` is true, also syncs the file. The blobs are then
-    /// durable once the caller has awaited `Disk::barrier`, which waits for pending syncs to complete.
+    /// Writes the buffered bytes to the blob file. If `durably` is true, also syncs the file.
+    ///
+    /// After a sync, the caller must await `Disk::barrier` before it treats the blobs as durable. On the simulated
+    /// disk, a sync completes only during that call.
     ///
     /// # Errors
     /// Returns an I/O error if the write or the sync fails.
@@ -137,8 +146,10 @@ impl BlobChangeSet {
         Ok(())
     }
 
-    /// Updates the blob file's state after the store transaction has committed. `synced` is whether that transaction
-    /// synced the store to disk. `applied` is the applied index that it stored, if any.
+    /// Updates the blob file's in-memory state after the store transaction has committed.
+    ///
+    /// `synced` is true if the transaction synced the store to disk. `applied` is the applied index that the
+    /// transaction wrote to the store, or `None` if it wrote no applied index.
     pub(in crate::storage) fn committed(mut self, synced: bool, applied: Option<u64>) {
         self.acquired.clear();
         let mut state = self.blobs.state();
@@ -153,8 +164,9 @@ impl BlobChangeSet {
         }
     }
 
-    /// Returns references to the written blobs, and keeps these blobs allocated although no row refers to them yet. A
-    /// later transaction must release the returned references.
+    /// Consumes the change set without freeing the blobs that it has written, and returns references to those blobs.
+    /// The blobs stay allocated even though no table row refers to them yet. A later transaction must release the
+    /// returned references.
     pub(in crate::storage) fn into_held_refs(mut self) -> Vec<BlobRef> {
         let mut state = self.blobs.state();
         state.last = self.last.or(state.last);

@@ -6,15 +6,18 @@ use super::BlobRef;
 use bytes::Bytes;
 use std::collections::BTreeMap;
 
-/// Maximum total size in bytes of the log entries whose blob file offsets are tracked. These entries are stored but not
-/// yet applied, so raft keeps them in memory too.
+/// Maximum total size in bytes of the log entries that `EntryLocations` tracks. It keeps the data of those entries in
+/// memory. The entries have been stored but not yet applied, so raft holds the same data in memory anyway.
 const TRACKED_BYTES_MAX: usize = 16 << 20;
 
-/// Maps the memory addresses of unapplied log entries to their offsets in the blob file.
+/// Tracks where the data of unapplied log entries is stored in the blob file. Entries are looked up by the memory
+/// address of their data. When an entry is applied, its values can then point into the entry's blob instead of being
+/// written again.
 #[derive(Debug, Default)]
 pub(super) struct EntryLocations {
-    /// The tracked log entries, by the memory address of their data. Holding their `Bytes` prevents reuse of that
-    /// memory, so the address ranges never overlap.
+    /// The tracked log entries. The map key is the memory address of an entry's data. Each map value holds a clone of
+    /// the entry's `Bytes`, which keeps that memory from being reused. The address ranges of two entries therefore
+    /// never overlap.
     entries: BTreeMap<usize, EntryLocation>,
     bytes: usize,
 }
@@ -29,7 +32,8 @@ struct EntryLocation {
 }
 
 impl EntryLocations {
-    /// Records that `bytes`, the data of log entry `index`, are stored at `blob`.
+    /// Records that the data of the log entry at `index` is stored in the blob file at `blob`. `bytes` is the in-memory
+    /// copy of that data.
     pub(super) fn add(&mut self, index: u64, bytes: &Bytes, blob: BlobRef) {
         let source = EntryLocation {
             bytes: bytes.clone(),
@@ -42,7 +46,8 @@ impl EntryLocations {
         }
     }
 
-    /// Returns the offset of `slice` in the blob file, if `slice` points into the memory of a tracked log entry.
+    /// Returns the offset at which the bytes of `slice` are stored in the blob file. The lookup uses the memory address
+    /// of `slice`. Returns `None` unless that address lies inside the data of a log entry that this map tracks.
     pub(super) fn find(&self, slice: &Bytes) -> Option<u64> {
         let address = slice.as_ptr() as usize;
         let (start, source) = self.entries.range(..=address).next_back()?;
@@ -51,8 +56,11 @@ impl EntryLocations {
         fits.then_some(source.offset + within as u64)
     }
 
-    /// Stops tracking the log entries up to index `applied`, whose writes have been stored. If the total size of the
-    /// tracked entries exceeds `TRACKED_BYTES_MAX`, stops tracking all of them.
+    /// Stops tracking the log entries up to and including index `applied`. They are no longer needed, because the
+    /// writes that they produced are in the store.
+    ///
+    /// If the total size of all tracked entries exceeds `TRACKED_BYTES_MAX`, this function stops tracking every entry,
+    /// applied or not.
     pub(super) fn release_applied(&mut self, applied: u64) {
         let too_many = self.bytes > TRACKED_BYTES_MAX;
         self.entries

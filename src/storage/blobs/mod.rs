@@ -31,20 +31,22 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 /// build, so that the short values of simulated clients also exercise the blob file.
 pub(super) const BLOB_BYTES_MIN: usize = if cfg!(simulated) { 3 } else { 1 << 10 };
 
-/// Threshold in bytes for the total size of the large log entries in one write-ahead log (journal) record. From this
-/// size on, the record holds references into the blob file instead of the entries' data. That needs an extra sync of
-/// the blob file, which is then cheaper than writing the data twice.
+/// Size in bytes from which a write-ahead log (journal) record stores large log entries by reference. The size is the
+/// sum over all large entries in the record.
+///
+/// At or above this size, the entries' data is written only to the blob file, and the record holds references to it.
+/// This costs an extra sync of the blob file, but for so much data that is cheaper than writing the data to both files.
 pub(super) const BY_REFERENCE_BYTES_MIN: usize = if cfg!(simulated) { 200 } else { 64 << 10 };
 
-/// Number of bytes that may be written to the blob file before the store has to be synced. The limit bounds the work
-/// that a restart has to redo.
+/// Number of bytes written to the blob file after which the store should be synced. The count restarts at each sync of
+/// the store. This limit bounds the work that a member has to redo after a restart.
 const WRITTEN_BYTES_SOFT_MAX: u64 = 64 << 20;
 
 /// Number of bytes by which the blob file grows at a time.
 const GROWTH_BYTES: u64 = if cfg!(simulated) { 4 << 10 } else { 1 << 20 };
 
-/// Returns whether `entries` are large enough that the write-ahead log (journal) should hold references into the blob
-/// file instead of their data.
+/// Returns whether the write-ahead log (journal) should store `entries` by reference. That is the case if the entries
+/// are large. Their data is then written only to the blob file, and the journal holds references to it.
 pub(super) fn should_journal_by_reference(entries: &[Entry]) -> bool {
     let large = entries.iter().map(|entry| entry.data.len());
     let large = large.filter(|len| *len >= BLOB_BYTES_MIN);
@@ -58,16 +60,17 @@ pub(super) struct BlobFile(Arc<BlobFileInner>);
 #[derive(Debug)]
 struct BlobFileInner {
     file: Box<dyn StorageBackend>,
-    /// Mutable state of the blob file. The single writer locks it, and creating a reader locks it briefly.
+    /// Mutable state of the blob file. The store's only writer takes this lock. Creating a `BlobReader` also takes it,
+    /// but only briefly.
     state: Mutex<BlobFileState>,
 }
 
 #[derive(Debug)]
 struct BlobFileState {
     space: BlobAllocator,
-    /// File length in bytes.
+    /// Length of the blob file in bytes.
     len: u64,
-    /// Whether anything was written since the last sync of this file.
+    /// Whether the blob file has been written to since it was last synced.
     is_dirty: bool,
     /// Whether a sync of the blob file has ever failed.
     has_failed_sync: bool,
@@ -75,23 +78,29 @@ struct BlobFileState {
     written: u64,
     /// The last blob written since the store was last synced, if any.
     last: Option<BlobRef>,
-    /// The last blob written before the store was synced. The store keeps a reference to it, so that startup can detect
-    /// an outdated copy of the blob file, which would lack this blob.
+    /// The witness blob, which is the last blob that was written before the store was synced. The store saves a
+    /// reference to this blob. An outdated copy of the blob file lacks the blob, so startup reads the blob to detect
+    /// such a copy.
     witness: Option<BlobRef>,
-    /// Offsets in the blob file of the log entries whose data is also still in memory.
+    /// Records where the data of unapplied log entries is stored in the blob file. When such an entry is applied, its
+    /// values can refer to that data instead of being written again.
     entry_locations: EntryLocations,
-    /// Reference count of the blob readers that were created since the store was last synced. Each of them holds a
-    /// clone.
+    /// Counts the live `BlobReader`s that were created since the store was last synced. Each such reader holds a clone
+    /// of this `Arc`, so the `Arc`'s reference count tracks their number.
     readers: Arc<()>,
     /// Blobs whose rows have been removed since the store was last synced. Their space cannot be reused yet.
     freed: Vec<BlobRef>,
-    /// Blobs whose space can be reused as soon as no reader can access them. There is one group for each sync of the
-    /// store, oldest first. The `Weak` of a group counts the readers that may still access its blobs.
+    /// Unused blobs that older readers may still be reading. Their space is reused once those readers have been
+    /// dropped.
+    ///
+    /// Each sync of the store adds one element at the back of the queue. The `Vec` holds the blobs whose removal that
+    /// sync made durable. The strong count of the `Weak` is the number of live readers that were created between the
+    /// previous sync and that sync.
     retired: VecDeque<(Weak<()>, Vec<BlobRef>)>,
 }
 
-/// Reads blobs from the blob file. While the reader exists, the space of any blob that was in use when it was created
-/// is not reused.
+/// Reads blobs from the blob file. A reader protects every blob that was in use when the reader was created. The space
+/// of those blobs is not reused until the reader is dropped.
 #[derive(Clone, Debug)]
 pub(super) struct BlobReader {
     blobs: BlobFile,
@@ -99,7 +108,8 @@ pub(super) struct BlobReader {
 }
 
 impl BlobFile {
-    /// Opens the blob file. All of it counts as allocated until [`BlobFile::init_allocator`] is called.
+    /// Opens the blob file. Until [`BlobFile::init_allocator`] is called, the whole file is treated as in use, so none
+    /// of its space is reused.
     ///
     /// # Errors
     /// Returns an I/O error if the file length cannot be read.
@@ -124,8 +134,8 @@ impl BlobFile {
         })))
     }
 
-    /// Checks that the blob file is not an older copy than the store. The file must contain `witness`, the last blob
-    /// written before the store was synced.
+    /// Checks that the blob file is not an outdated copy. `witness` refers to the last blob that was written before the
+    /// store was synced. An up-to-date blob file contains that blob, and an outdated copy does not.
     ///
     /// # Errors
     /// Returns [`StorageError::OtherBlobs`] if the blob is missing or damaged, and [`StorageError::Failed`] on a disk
@@ -169,18 +179,21 @@ impl BlobFile {
         Ok(())
     }
 
-    /// Records that `bytes`, the data of log entry `index`, are stored at `blob`.
+    /// Records that the data of the log entry at `index` is stored in the blob file at `blob`. `bytes` is the in-memory
+    /// copy of that data.
     pub(super) fn register_entry(&self, index: u64, bytes: &Bytes, blob: BlobRef) {
         self.state().entry_locations.add(index, bytes, blob);
     }
 
-    /// Starts collecting the blob writes and releases of one store transaction.
+    /// Returns an empty change set for one store transaction. The change set records which blobs the transaction writes
+    /// and which blobs it stops using.
     pub(super) fn begin_change(&self) -> BlobChangeSet {
         BlobChangeSet::new(self.clone())
     }
 
-    /// Returns a blob reader. Call this before opening the redb read transaction that the reader is for, so that none
-    /// of that transaction's blobs can be overwritten.
+    /// Returns a reader for the blob file. The reader keeps all blobs that are currently in use from being overwritten.
+    /// Create it before opening a redb read transaction, so that it protects every blob that the transaction's rows
+    /// refer to.
     pub(super) fn reader(&self) -> BlobReader {
         BlobReader {
             blobs: self.clone(),
@@ -188,12 +201,14 @@ impl BlobFile {
         }
     }
 
-    /// Returns whether enough blob data has been written that the store should be synced.
+    /// Returns whether the store should be synced because so much data has been written to the blob file since the
+    /// store's last sync.
     pub(super) fn is_sync_due(&self) -> bool {
         self.state().written >= WRITTEN_BYTES_SOFT_MAX
     }
 
-    /// Returns whether the blob file's free space is more than an eighth of its size and more than `GROWTH_BYTES`.
+    /// Returns whether the blob file has much unused space. That is the case if the free space exceeds both an eighth
+    /// of the file size and `GROWTH_BYTES`.
     pub(super) fn has_large_gaps(&self) -> bool {
         let state = self.state();
         state.space.free_bytes() > GROWTH_BYTES.max(state.len / 8)
@@ -204,7 +219,7 @@ impl BlobFile {
         self.state().len
     }
 
-    /// Reads `blob`, appends it to `to` and verifies its checksum.
+    /// Reads `blob` from the blob file, verifies its checksum, and appends its bytes to the vector `to`.
     fn read(&self, blob: BlobRef, to: &mut Vec<u8>) -> Result<(), StorageError> {
         let start = to.len();
         to.resize(start + blob.len as usize, 0);
@@ -264,8 +279,8 @@ impl BlobFile {
 }
 
 impl BlobFileState {
-    /// Updates the blob file's state after the store has been synced. The space of the blobs released before the sync
-    /// becomes free once no reader can access them.
+    /// Updates the blob file's in-memory state after the store has been synced. The sync has made the removal of some
+    /// blobs durable. The space of those blobs can be reused as soon as no reader can access them.
     fn on_store_synced(&mut self) {
         (self.written, self.last) = (0, None);
         let readers = std::mem::take(&mut self.readers);
@@ -297,7 +312,7 @@ impl BlobReader {
         Ok(bytes.into())
     }
 
-    /// Reads a blob and appends it to `to`.
+    /// Reads `blob` from the blob file, and appends its bytes to the vector `to`.
     ///
     /// # Errors
     /// Fails in the same cases as [`BlobReader::read`].

@@ -4,13 +4,16 @@ use super::{BlobChangeSet, BlobFile, BlobReader, BlobRef, join, split};
 use crate::storage::StorageError;
 use std::collections::BTreeMap;
 
-/// Moves blobs into earlier gaps during defragmentation, and rewrites the rows that refer to them.
+/// Shrinks the blob file during defragmentation. It moves blobs from the end of the file into free gaps nearer the
+/// start, and updates the table rows that refer to the moved blobs.
 pub(in crate::storage) struct BlobPacker {
     reader: BlobReader,
     change: BlobChangeSet,
-    /// File offset that the blobs should end before. A blob that extends beyond it is moved.
+    /// Offset to which defragmentation tries to shrink the blob file. Each blob that extends beyond this offset is
+    /// moved.
     limit: u64,
-    /// The moved blobs: a map from the old offset to the length and the new offset.
+    /// The blobs that have been moved so far. The map key is a blob's old offset. The map value is the blob's length
+    /// and its new offset.
     moved: BTreeMap<u64, (u64, u64)>,
 }
 
@@ -26,8 +29,9 @@ impl BlobPacker {
         }
     }
 
-    /// Moves the blob that `row` refers to if it extends beyond the offset `limit`, and returns the updated row.
-    /// Returns `None` if the row has no blob or the blob need not move.
+    /// Moves the blob that `row` refers to, if that blob extends beyond the offset `self.limit`. Returns a copy of the
+    /// row that refers to the blob's new location. Returns `None` if the row has no blob, or if the blob does not have
+    /// to move.
     ///
     /// # Errors
     /// Returns [`StorageError::Corrupt`] if the blob is corrupt and [`StorageError::Failed`] on a disk error.
@@ -58,8 +62,11 @@ impl BlobPacker {
         Ok(Some(join(moved, rest)))
     }
 
-    /// Does the same as [`BlobPacker::relocate`] for the row of the witness blob, and also records that blob's new
-    /// location. The witness is the blob that startup reads to detect an outdated copy of the blob file.
+    /// Moves the witness blob in the same way as [`BlobPacker::relocate`], and also records its new location. `row` is
+    /// the row that refers to the witness blob.
+    ///
+    /// The witness blob is the last blob that was written before the store was synced. If startup cannot read that
+    /// blob, the blob file is an outdated copy.
     ///
     /// # Errors
     /// Fails in the same cases as [`BlobPacker::relocate`].
@@ -75,7 +82,7 @@ impl BlobPacker {
         Ok(moved)
     }
 
-    /// Writes and syncs the moved blobs.
+    /// Finishes writing the moved blobs, and syncs the blob file. Returns the change set that records the moves.
     ///
     /// # Errors
     /// Returns [`StorageError::Failed`] on a disk error.
@@ -84,7 +91,8 @@ impl BlobPacker {
         Ok(self.change)
     }
 
-    /// Returns the new location of `blob` if it is part of a blob that has already moved.
+    /// Checks whether `blob` lies inside another blob that defragmentation has already moved. If so, returns a
+    /// reference to the bytes of `blob` at their new location.
     fn find_in_moved_blob(&self, blob: BlobRef) -> Option<BlobRef> {
         let (from, (len, to)) = self.moved.range(..=blob.offset).next_back()?;
         let offset = to + (blob.offset - from);

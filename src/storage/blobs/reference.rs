@@ -6,7 +6,8 @@
 use crate::storage::StorageError;
 use xxhash_rust::xxh3::xxh3_64;
 
-/// First byte of a row that refers to a blob.
+/// First byte of a table row whose data is in the blob file. It distinguishes such a row from a plain protobuf message,
+/// which never starts with a zero byte.
 const REFERENCE_TAG: u8 = 0;
 
 const REFERENCE_BYTES: usize = 1 + 8 + 4 + 8;
@@ -20,8 +21,8 @@ pub(in crate::storage) struct BlobRef {
 }
 
 impl BlobRef {
-    /// Creates the reference for `bytes` stored at `offset`. Returns `None` if their length does not fit in a `u32`. No
-    /// protobuf message is that large.
+    /// Creates a reference to `bytes`, which are stored at `offset` in the blob file. Returns `None` if the length of
+    /// `bytes` does not fit in a `u32`. This does not happen in practice, because no protobuf message is that large.
     pub(super) fn new(offset: u64, bytes: &[u8]) -> Option<BlobRef> {
         Some(BlobRef {
             offset,
@@ -46,7 +47,8 @@ impl BlobRef {
     }
 }
 
-/// Builds a table row from a blob reference and `rest`, the encoded protobuf fields that are not stored in the blob.
+/// Builds a table row whose large field is stored in the blob file. The row consists of the reference `blob`, followed
+/// by `rest`, which holds the remaining protobuf fields in encoded form.
 pub(in crate::storage) fn join(blob: BlobRef, rest: &[u8]) -> Vec<u8> {
     let mut row = Vec::with_capacity(REFERENCE_BYTES + rest.len() + 8);
     row.push(REFERENCE_TAG);
@@ -57,8 +59,8 @@ pub(in crate::storage) fn join(blob: BlobRef, rest: &[u8]) -> Vec<u8> {
     row
 }
 
-/// Splits a table row into its blob reference, if it has one, and the encoded protobuf fields that are not stored in
-/// the blob.
+/// Splits a table row into two parts. The first part is the row's reference into the blob file, or `None` if the row
+/// holds all its data itself. The second part is the rest of the row, which consists of encoded protobuf fields.
 ///
 /// # Errors
 /// Returns [`StorageError::Corrupt`] if the reference is truncated.

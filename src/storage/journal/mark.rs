@@ -11,31 +11,38 @@ use crate::storage::load::StorePosition;
 use xxhash_rust::xxh3::xxh3_64;
 
 /// Magic bytes at the start of a `JournalSyncMarker` in the journal file. They cannot be mistaken for the start of a
-/// record, because as a record length they would exceed the maximum.
+/// journal record. A record starts with its length, and these bytes would give a length above the allowed maximum.
 const MAGIC: [u8; 8] = *b"GHJMARK1";
 
-/// Size in bytes of an encoded `JournalSyncMarker`: magic bytes, store id, transaction number, and a checksum of these.
+/// Size in bytes of an encoded `JournalSyncMarker`. The encoding consists of magic bytes, the store id, a transaction
+/// number, and a checksum over those three fields.
 pub(super) const MARK_BYTES: usize = 32;
 
-/// Alignment in bytes of each `JournalSyncMarker` in the journal file, so that one torn write never damages two of them.
+/// Alignment in bytes of each `JournalSyncMarker` in the journal file. Each marker thus lies in its own disk block, so
+/// that one torn write cannot damage two markers.
 const BLOCK: usize = if cfg!(simulated) { 512 } else { 4 << 10 };
 
-/// Minimum offset of a `JournalSyncMarker` in the journal file.
+/// Lowest offset in the journal file at which a `JournalSyncMarker` is written. The journal writes records from offset
+/// 0, and this distance normally keeps the first new record from overwriting the marker.
 const OFFSET_MIN: u64 = if cfg!(simulated) { 3 << 10 } else { 512 << 10 };
 
-/// A marker that is written to the journal file before each sync of the store. It names the store and the transaction
-/// being synced, so that startup can check that the journal belongs to the store.
+/// A marker that is written to the journal (the write-ahead log) before each sync of the store. It holds the store's id
+/// and the number of the transaction that is about to be synced. At startup, the member uses these to check that the
+/// journal belongs to the store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct JournalSyncMarker {
     pub(super) store_id: u64,
-    /// Number of the store transaction that was about to be synced when the marker was written.
+    /// Number of the store transaction that this marker announces. The marker is written just before that transaction
+    /// syncs the store. The journal records that follow the sync are called a generation, and this number identifies
+    /// them.
     pub(super) generation: u64,
     /// Offset of the marker in the journal file.
     pub(super) at: u64,
 }
 
-/// Returns the journal file offset for a new `JournalSyncMarker`. The offset is after the records, which end at `end`, and
-/// differs from `taken`, the offset of the previous marker.
+/// Returns the offset in the journal file at which to write a new `JournalSyncMarker`. `end` is the offset at which the
+/// journal's records end, and `taken` is the offset of the previous marker. The new marker overwrites neither the
+/// records nor the previous marker.
 pub(super) fn next_offset(end: u64, taken: Option<u64>) -> u64 {
     let at = end.next_multiple_of(BLOCK as u64).max(OFFSET_MIN);
     match taken {
@@ -54,8 +61,8 @@ pub(super) fn encode(store_id: u64, generation: u64) -> [u8; MARK_BYTES] {
     mark
 }
 
-/// Returns every valid `JournalSyncMarker` in `bytes`, the contents of the journal file, including markers of earlier
-/// syncs.
+/// Returns every valid `JournalSyncMarker` in `bytes`, which holds the contents of the journal file. The result
+/// includes any markers that are left over from earlier syncs of the store.
 pub(super) fn find(bytes: &[u8]) -> Vec<JournalSyncMarker> {
     let blocks = bytes.chunks(BLOCK).enumerate();
     let marks = blocks.filter_map(|(number, block)| {
@@ -74,9 +81,11 @@ pub(super) fn find(bytes: &[u8]) -> Vec<JournalSyncMarker> {
     marks.collect()
 }
 
-/// Returns whether the store is an older copy than the journal. That is so if the journal has records that were written
-/// after a sync which the store does not contain. The marker of such a sync alone proves nothing, because the power may
-/// have failed between writing the marker and syncing the store.
+/// Returns whether the journal is newer than the store, which means that the store file is an outdated copy.
+///
+/// A marker is written to the journal before each sync of the store. The journal is newer if one of its `marks`
+/// announces a sync that the store lacks, and the journal also has a record written after that sync. The marker alone
+/// is not enough, because the power may have failed after the marker was written but before the store was synced.
 pub(super) fn is_newer_than_store(
     marks: &[JournalSyncMarker],
     store: StorePosition,
@@ -90,8 +99,8 @@ pub(super) fn is_newer_than_store(
         && later.any(|mark| record_at(seed(mark.store_id, mark.generation), bytes, 0).is_some())
 }
 
-/// Returns a phrase such as "is older than", which the error message places between "the journal" and "the store" when
-/// the two files do not match.
+/// Describes how the journal fails to match the store. Returns a phrase such as "is older than". The caller inserts the
+/// phrase into an error message of the form "the journal is older than the store".
 pub(super) fn describe_mismatch(
     bytes: &[u8],
     marks: &[JournalSyncMarker],

@@ -28,52 +28,68 @@ use record::{COMMIT_TAG, HEADER_BYTES, RECORD_BYTES_MAX, checksum, record_at, se
 use redb::StorageBackend;
 use std::io;
 
-/// Size in bytes of the journal's records at which the store is synced and the journal starts over. The limit bounds
-/// the replay work at startup, and the memory that the store holds until its sync.
+/// Soft limit on the total size in bytes of the records that the journal collects between two syncs of the store. When
+/// the journal reaches this limit, the store is synced and the journal restarts at offset 0.
+///
+/// The limit bounds the time that startup spends replaying the journal. It also bounds the memory that the store uses
+/// for unsynced changes.
 const GENERATION_BYTES_SOFT_MAX: u64 = 16 << 20;
 
-/// Number of journal records at which the store is synced and the journal starts over. The limit is small in the
-/// simulation build, so that this happens many times in a short run.
+/// Maximum number of records that the journal collects between two syncs of the store. When the journal reaches this
+/// limit, the store is synced and the journal restarts at offset 0. The limit is small in the simulation build, so that
+/// even a short simulation reaches it many times.
 const GENERATION_RECORDS_MAX: u64 = if cfg!(simulated) { 8 } else { 1 << 20 };
 
 /// Number of bytes by which the journal file grows at a time. The new space is filled with zeros, so that later syncs
 /// need not update file system metadata.
 const GROWTH_BYTES: usize = if cfg!(simulated) { 4 << 10 } else { 1 << 20 };
 
-/// Maximum number of bytes that startup verifies while it searches the journal for valid records after a damaged one.
-/// Without a limit, client values that look like many long records could keep a member from starting. If the search
-/// stops early, the separate commit counter file still reveals any missing records.
+/// Maximum number of bytes that startup checksums while it searches the journal for valid records after a damaged
+/// record.
+///
+/// The journal contains values written by clients, and such a value could imitate the headers of many long records.
+/// Without this limit, checking all of them could keep the member from starting.
+///
+/// Stopping the search early is safe. A separate file counts the durable transactions, so the member still notices if
+/// records are missing.
 const SEARCHED_BYTES_MAX: usize = 1 << 30;
 
-/// Maximum size in bytes of a journal file, which startup reads into memory as a whole. No valid journal is larger.
+/// Maximum size in bytes of a journal file. No valid journal is larger. Startup rejects a larger file, because it has
+/// to read the whole file into memory.
 const BYTES_MAX: u64 = GENERATION_BYTES_SOFT_MAX + (RECORD_BYTES_MAX + GROWTH_BYTES) as u64;
 
 #[derive(Debug)]
 pub(super) struct Journal {
     file: Box<dyn StorageBackend>,
     store_id: u64,
-    /// Seed for record checksums. It changes each time the journal starts over, which invalidates the old records.
+    /// Seed for the checksums of the journal's records. After each sync of the store, the journal restarts at offset 0
+    /// with a new seed. Older records that remain in the file then fail their checksums.
     seed: u64,
-    /// File offset at which the next record is written.
+    /// Offset in the journal file at which the existing records end. The next record is written there.
     end: u64,
-    /// Number of records written since the journal last started over.
+    /// Number of records written since the journal last restarted at offset 0, which it does after each sync of the
+    /// store.
     records: u64,
-    /// Transaction number of the last record. If there is no record yet, the number of the transaction that last synced
-    /// the store.
+    /// Transaction number of the journal's newest record. If the journal has no record yet, this is the number of the
+    /// transaction that last synced the store.
     newest: u64,
-    /// File offset of the latest sync marker (see `mark.rs`). Between a sync of the store and the next record, only
-    /// this marker shows that the journal belongs to the store.
+    /// Offset of the latest sync marker in the journal file. Such a marker is written before each sync of the store
+    /// (see `mark.rs`). Until the first record after the sync is written, the marker is the only evidence that the
+    /// journal belongs to the store.
     marked_at: Option<u64>,
-    /// Whether the journal is unused: the file holds only what was written when the store was created.
+    /// Whether the journal had never been used when it was opened. The file then held only what was written when the
+    /// store was created.
     is_blank: bool,
-    /// File length in bytes.
+    /// Length of the journal file in bytes.
     len: u64,
     buffer: Vec<u8>,
 }
 
 impl Journal {
-    /// Opens the journal of a store whose latest transaction is described by `position`. Also returns, in order, the
-    /// journal records that the store does not contain yet.
+    /// Opens the journal file. `position` holds the store's id and the number of the store's latest transaction.
+    ///
+    /// Returns the journal, together with the records whose data the store does not contain yet. The records are in the
+    /// order in which they were written.
     ///
     /// # Errors
     /// Returns [`StorageError::Corrupt`] if valid records follow a damaged one, [`StorageError::OtherJournal`] if the
@@ -138,15 +154,18 @@ impl Journal {
         Ok((journal, records))
     }
 
-    /// Makes the journal start over at offset 0 and invalidates its old records. Call this after the store has been
-    /// synced up to transaction `commit`.
+    /// Restarts the journal at offset 0, and invalidates all records that it holds. Call this after transaction number
+    /// `commit` has synced the store, because the store then contains the data of those records.
     pub(super) fn begin_generation(&mut self, commit: u64) {
         self.seed = seed(self.store_id, commit);
         (self.end, self.records, self.newest) = (0, 0, commit);
     }
 
-    /// Writes and syncs a marker which announces that the store is about to be synced up to transaction `commit`.
-    /// Startup uses the marker to check that the journal belongs to the store. Call this before syncing the store.
+    /// Writes a sync marker to the journal file, and syncs that file. Call this just before transaction number `commit`
+    /// syncs the store.
+    ///
+    /// The marker holds the store's id and `commit`. At startup, the member uses the marker to check that the journal
+    /// belongs to the store.
     ///
     /// # Errors
     /// Returns an I/O error if the write or the sync fails. The marker may or may not be on disk then.
@@ -164,19 +183,19 @@ impl Journal {
         Ok(())
     }
 
-    /// Returns the transaction number of the last record. If there is no record yet, returns the number of the
-    /// transaction that last synced the store.
+    /// Returns the transaction number of the journal's newest record. If the journal has no record yet, returns the
+    /// number of the transaction that last synced the store.
     pub(super) fn newest(&self) -> u64 {
         self.newest
     }
 
-    /// Returns whether the journal has reached its size or record limit. The store should then be synced, so that the
-    /// journal can start over.
+    /// Returns whether the journal has reached its maximum size or its maximum number of records. The caller should
+    /// then sync the store, after which the journal restarts empty.
     pub(super) fn is_full(&self) -> bool {
         self.end >= GENERATION_BYTES_SOFT_MAX || self.records >= GENERATION_RECORDS_MAX
     }
 
-    /// Appends `record` and syncs it.
+    /// Appends `record` to the journal file, and syncs the file to disk.
     ///
     /// # Errors
     /// Returns an I/O error if the write or the sync fails. The record may or may not be on disk then.
@@ -221,8 +240,10 @@ impl Journal {
         Ok(())
     }
 
-    /// Returns whether a valid record follows the first invalid one. This indicates corruption: each record is written
-    /// only after the previous one is durable, so a crash leaves no record after a torn one.
+    /// Returns whether the journal file has a valid record somewhere after the first invalid record.
+    ///
+    /// Such a record proves that the file is corrupt. Each record is written only after the previous one is durable, so
+    /// a crash can damage only the last record.
     fn has_records_after_end(&self, bytes: &[u8]) -> bool {
         let end = usize::try_from(self.end).unwrap_or(usize::MAX);
         // Checking the first byte of the message avoids nearly all checksum computations.
@@ -247,7 +268,8 @@ impl Journal {
         false
     }
 
-    /// Returns whether the journal is unused: the file holds only what was written when the store was created.
+    /// Returns whether the journal had never been used when it was opened. The file then held only what was written
+    /// when the store was created.
     pub(super) fn is_blank(&self) -> bool {
         self.is_blank
     }

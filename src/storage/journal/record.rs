@@ -9,21 +9,24 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 /// Size in bytes of a record header: length and checksum.
 pub(super) const HEADER_BYTES: usize = 4 + 8;
 
-/// First byte of the protobuf message in every journal record: the tag of the field that holds the transaction number.
-/// That number is never 0, so protobuf never omits the field.
+/// The byte with which the protobuf message of every journal record starts. It is the protobuf tag of the `commit`
+/// field, which holds the transaction number. Protobuf omits a field whose value is 0, but a transaction number is
+/// never 0, so the tag is always present.
 pub(super) const COMMIT_TAG: u8 = 0x08;
 
-/// Maximum accepted record size in bytes, far above the size of one raft `Ready`.
+/// Maximum accepted size of a journal record, in bytes. A record holds the entries of one raft `Ready`, which are far
+/// smaller than this limit.
 pub(super) const RECORD_BYTES_MAX: usize = 1 << 30;
 
 /// Returns the seed for the checksums of journal records. `generation` is the number of the transaction that last
-/// synced the store, so records written before that sync become invalid.
+/// synced the store. Each sync therefore changes the seed, and records written before the sync no longer match their
+/// checksums.
 pub(super) fn seed(store_id: u64, generation: u64) -> u64 {
     xxh3_64_with_seed(&generation.to_be_bytes(), store_id)
 }
 
-/// Decodes the record at offset `at` of the file contents `bytes`. Returns it with the offset of the next record, or
-/// `None` if it is invalid.
+/// Decodes the journal record that starts at offset `at` in `bytes`, the contents of the journal file. Returns the
+/// record and the offset of the next record. Returns `None` if there is no valid record at `at`.
 pub(super) fn record_at(seed: u64, bytes: &[u8], at: u64) -> Option<(pb::JournalRecord, u64)> {
     let rest = bytes.get(usize::try_from(at).ok()?..)?;
     let (length, rest) = rest.split_first_chunk()?;

@@ -10,37 +10,43 @@ use imbl::OrdMap;
 use raft::eraftpb::{Entry, HardState};
 use std::sync::Arc;
 
-/// Maximum number of log entries in the write buffer, and also the maximum number of applied writes in it. `node::log`
-/// caches more than this in memory, so it never needs to read from the write buffer.
+/// Maximum number of log entries in the write buffer. The same limit applies separately to the number of buffered
+/// writes from applied entries.
+///
+/// The module `node::log` caches more than this number of recent entries in memory. It therefore never has to read an
+/// entry from the write buffer.
 const BUFFERED_MAX: usize = 512;
 /// Maximum total size in bytes of the buffered entries, keys and values.
 const BUFFERED_BYTES_MAX: usize = 1 << 20;
 
-/// Log entries and applied writes that wait in memory for the next store transaction.
+/// In-memory buffer whose contents the next store transaction writes to the store. It holds new log entries, and the
+/// writes that applying entries has produced.
 #[derive(Default)]
 pub(in crate::storage) struct WriteBuffer {
     /// Buffered log entries. They directly follow the last entry in the store's `log` table.
     pub(in crate::storage) entries: Vec<Entry>,
-    /// Blobs that hold the data of large buffered log entries. They stay allocated because journal records refer to
-    /// them.
+    /// Blobs that hold the data of the large log entries in this buffer. No table row refers to these blobs yet, but
+    /// journal records do, so their space must stay allocated.
     pub(in crate::storage) held_blobs: Vec<BlobRef>,
     /// The latest hard state.
     pub(in crate::storage) hard_state: Option<HardState>,
     /// The writes that applying log entries has produced, in order.
     pub(in crate::storage) writes: Vec<StoreWrite>,
-    /// The state machine's metadata as it is after all the buffered writes.
+    /// The state machine's metadata, such as the applied index, after all the buffered writes have been applied.
     pub(in crate::storage) state: Option<StateMeta>,
-    /// The key versions among the buffered writes, by revision, so that reads can find them.
+    /// The key versions that the buffered writes create, indexed by revision. Reads use this map to find values that
+    /// are not in the store yet.
     pub(in crate::storage) versions: OrdMap<KvRevision, KvRecord>,
     /// Total size in bytes of the buffered entries, keys and values.
     pub(in crate::storage) bytes: usize,
-    /// Size in bytes of the buffered keys and values, which
-    /// [`Storage::kv_bytes`](crate::storage::Storage::kv_bytes) already includes.
+    /// Total size in bytes of the keys and values in this buffer. The total that
+    /// [`Storage::kv_bytes`](crate::storage::Storage::kv_bytes) returns already includes these bytes.
     pub(in crate::storage) kv_bytes: u64,
-    /// Whether a buffered write removes a key version. Only a transaction can tell how much space that frees.
+    /// Whether any buffered write removes a key version. If so, the buffer must be flushed, because the amount of freed
+    /// space is known only once a store transaction has removed the row.
     has_removals: bool,
-    /// Cached read-only snapshot of the `kv` table as of the last store transaction. The first read after that
-    /// transaction opens it.
+    /// Cached read-only snapshot of the `kv` table, which shows the table as the last store transaction left it. The
+    /// field is `None` after each transaction, until the next read opens a new snapshot.
     pub(in crate::storage) table_view: Option<Arc<KvTableView>>,
 }
 
@@ -59,7 +65,8 @@ impl WriteBuffer {
         self.hard_state = Some(hard_state.clone());
     }
 
-    /// Buffers the writes of an applied entry. Returns the size in bytes of their keys and values.
+    /// Adds the writes that an applied log entry has produced to the buffer. Returns the total size in bytes of the
+    /// keys and values in those writes.
     pub(in crate::storage) fn add_writes(&mut self, writes: &[StoreWrite]) -> u64 {
         let before = self.kv_bytes;
         for write in writes {
@@ -86,12 +93,13 @@ impl WriteBuffer {
         self.kv_bytes - before
     }
 
-    /// Drops the cached snapshot of the `kv` table. Call this after defragmentation has replaced the store's file.
+    /// Drops the cached read-only snapshot of the `kv` table, so that the next read opens a new snapshot. Call this
+    /// after defragmentation has replaced the store's file.
     pub(in crate::storage) fn reset_table_view(&mut self) {
         self.table_view = None;
     }
 
-    /// Returns whether the buffer can keep growing, rather than needing a flush.
+    /// Returns whether the write buffer can accept more data. If it cannot, it must be flushed to the store.
     pub(in crate::storage) fn has_room(&self) -> bool {
         let count = self.entries.len().max(self.writes.len());
         count < BUFFERED_MAX && self.bytes < BUFFERED_BYTES_MAX && !self.has_removals

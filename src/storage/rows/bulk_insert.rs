@@ -6,9 +6,11 @@ use crate::storage::StorageError;
 use redb::{CursorError, Table};
 use std::ops::Bound;
 
-/// Inserts `rows` into `table`. As long as each key is greater than all existing keys, the rows are appended through a
-/// cursor, which fills pages completely. Other rows are inserted one by one, and `replaced` is called with each row
-/// that they overwrite.
+/// Inserts `rows` into `table`, with a fast path for rows that are sorted by key.
+///
+/// As long as each key is greater than all keys in the table, the rows are appended through a redb cursor, which fills
+/// each page completely. Other rows are inserted one by one. If such an insert overwrites a row, `replaced` is called
+/// with the old row.
 pub(in crate::storage) fn put_in_order<'k, K: RowKey, R: AsRef<[u8]>>(
     table: &mut Table<'_, K, &'static [u8]>,
     rows: impl IntoIterator<Item = (K::SelfType<'k>, R)>,

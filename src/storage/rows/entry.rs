@@ -6,7 +6,8 @@ use crate::storage::blobs::{BLOB_BYTES_MIN, BlobChangeSet, BlobReader, BlobRef, 
 use bytes::Bytes;
 use raft::eraftpb::Entry;
 
-/// Encodes `entry` as a row, and writes its data to the blob file if it is large.
+/// Encodes a raft log entry as a row of the `log` table. If the entry's data is large, the data is written to the blob
+/// file, and the row holds a reference to it.
 ///
 /// # Errors
 /// Returns [`StorageError::Failed`] on a disk error.

@@ -126,8 +126,8 @@ pub(in crate::storage) fn decode_token(row: &[u8]) -> Result<TokenRecord, Storag
     })
 }
 
-/// Encodes the key of a row in the `tokens` table. The log index of the token's login comes first, so that rows sort in
-/// login order.
+/// Encodes the key of a row in the `tokens` table. The key starts with the log index of the login that created the
+/// token, so the rows are sorted in the order of the logins.
 pub(in crate::storage) fn encode_token_key(key: &TokenKey) -> [u8; TOKEN_KEY_BYTES] {
     let mut row = [0; TOKEN_KEY_BYTES];
     row[..8].copy_from_slice(&key.index.to_be_bytes());
@@ -271,7 +271,8 @@ pub(in crate::storage) fn decode_entry(index: u64, row: &[u8]) -> Result<Entry, 
     }
 }
 
-/// Decodes a log entry from the write-ahead log (journal), where no row key gives its expected index.
+/// Decodes a raft log entry that was read from the write-ahead log (journal). Unlike `decode_entry`, it does not check
+/// the entry's index, because the journal does not store entries under their index.
 pub(in crate::storage) fn decode_journaled_entry(bytes: &Bytes) -> Result<Entry, StorageError> {
     Entry::parse_from_carllerche_bytes(bytes).map_err(|e| decode_error("a journaled entry", &e))
 }

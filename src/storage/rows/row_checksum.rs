@@ -17,7 +17,7 @@ use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 pub(in crate::storage) const CHECKSUM_BYTES: usize = 8;
 
-/// A table whose rows end with a checksum.
+/// Definition of a redb table in which each stored value ends with a checksum.
 pub(in crate::storage) type ChecksummedTable<K> = TableDefinition<'static, K, &'static [u8]>;
 
 /// A table key that can be shown in an error message.
@@ -70,10 +70,11 @@ pub(in crate::storage) fn append_checksum<K: RowKey>(
     row
 }
 
-/// Verifies the checksum of a row stored under `key` in `table`, and returns the row without it.
+/// Verifies the checksum at the end of `stored`, which is the row under `key` in `table`. Returns the row with the
+/// checksum removed.
 ///
 /// # Errors
-/// Returns [`StorageError::Corrupt`], naming the table and key, on a mismatch.
+/// Returns [`StorageError::Corrupt`] if the checksum does not match. The error names the table and the key.
 pub(in crate::storage) fn verify_checksum<'r, K: RowKey>(
     table: ChecksummedTable<K>,
     key: &K::SelfType<'_>,
@@ -96,12 +97,15 @@ fn checksum<K: RowKey>(table: ChecksummedTable<K>, key: &K::SelfType<'_>, row: &
     xxh3_64_with_seed(row, key_seed)
 }
 
-/// Copies `table`, if it exists, and verifies the checksum of each row. `checksum_table` is the table whose name the
-/// checksums cover. It differs from `table` only for the temporary tables of an incoming snapshot.
+/// Copies `table` from the transaction `from` to the transaction `to`, and verifies the checksum of each row. Does
+/// nothing if the table does not exist.
+///
+/// Each row's checksum depends on the name of a table, and `checksum_table` is that table. It is normally the same as
+/// `table`. For a temporary table of an incoming snapshot, it is the table that the temporary one will replace.
 ///
 /// # Errors
-/// Returns [`StorageError::Corrupt`] if a checksum does not match or the row counts differ. A damaged page must not
-/// make rows disappear silently.
+/// Returns [`StorageError::Corrupt`] if a checksum does not match, or if the copy has a different number of rows than
+/// the original. The rows are counted because a damaged page could otherwise make rows disappear unnoticed.
 pub(in crate::storage) fn copy<K: RowKey>(
     from: &ReadTransaction,
     to: &WriteTransaction,
@@ -111,7 +115,8 @@ pub(in crate::storage) fn copy<K: RowKey>(
     copy_mapped(from, to, table, checksum_table, |_, _| Ok(None))
 }
 
-/// Copies a table like [`copy`], but replaces each row for which `change` returns a new one.
+/// Copies a table in the same way as [`copy`], but lets the caller replace rows. `change` is called for each row. If it
+/// returns `Some`, the returned row is written instead of the original one.
 ///
 /// # Errors
 /// Returns the errors of [`copy`] and of `change`.

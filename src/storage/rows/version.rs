@@ -8,13 +8,16 @@ use crate::storage::blobs::{BLOB_BYTES_MIN, BlobChangeSet, BlobReader, BlobRef, 
 use bytes::Bytes;
 use prost::encoding::{WireType, encode_key, encode_varint};
 
-/// Field number of `value` in `gatehousepb.KvRecord`, which is the highest field number there.
+/// Protobuf field number of `value` in `gatehousepb.KvRecord`. No field of that message has a higher number, so `value`
+/// is encoded last.
 const VALUE_FIELD: u32 = 6;
 
-/// Maximum size in bytes of the tag and length prefix of the `value` field.
+/// Maximum number of bytes that protobuf writes in front of the contents of the `value` field of a `KvRecord`. These
+/// bytes hold the field's tag and length.
 const VALUE_PREFIX_BYTES_MAX: usize = 6;
 
-/// Encodes `version` as a row, and stores its value in the blob file if it is large.
+/// Encodes one version of a key as a row of the `kv` table. If the value is large, it is stored in the blob file, and
+/// the row holds a reference to it.
 ///
 /// # Errors
 /// Returns [`StorageError::Failed`] on a disk error.
@@ -66,9 +69,11 @@ pub(in crate::storage) fn read_version(
     }
 }
 
-/// Builds a row that contains its value instead of a blob reference, as snapshots send it. `rest` holds the row's other
-/// encoded fields, and the value is read from `blob`. If `blobs` is `None`, the value is replaced by zeros of the same
-/// length.
+/// Converts a row that refers to the blob file into a row that contains its whole value. Snapshots send rows in this
+/// form.
+///
+/// `blob` is the location of the value, and `rest` holds the row's other encoded fields. The value is read through
+/// `blobs`. If `blobs` is `None`, zeros of the same length are used instead of the value.
 ///
 /// # Errors
 /// Fails in the same cases as [`read_version`].
@@ -90,7 +95,8 @@ pub(in crate::storage) fn inline_row(
     Ok(row)
 }
 
-/// Returns the stored size in bytes of a key version, including its checksum and its blob.
+/// Returns the number of bytes that one version of a key occupies in storage. This is the size of its row, including
+/// the checksum, plus the size of its value in the blob file, if it has one there.
 pub(in crate::storage) fn size_of_version(row: &[u8], blob: Option<BlobRef>) -> u64 {
     (row.len() + CHECKSUM_BYTES) as u64 + blob.map_or(0, |blob| u64::from(blob.len))
 }

@@ -25,8 +25,8 @@ use redb::{ReadTransaction, ReadableDatabase as _, TableError};
 use std::ops::Bound;
 use std::sync::Arc;
 
-/// The table to which a snapshot row belongs. Rows are sent in this order, and the numbers match
-/// `gatehousepb.SnapshotTable`.
+/// The table to which a snapshot row belongs. A snapshot sends the tables in the order of these variants. The
+/// discriminants equal the values of the protobuf enum `gatehousepb.SnapshotTable`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum SnapshotRowTable {
     /// The row of the `meta` table that holds the state machine's metadata.
@@ -54,14 +54,15 @@ impl SnapshotRowTable {
     ];
 }
 
-/// One encoded row of a snapshot, including its checksum. It holds its value inline and never refers to the blob file.
+/// One encoded table row of a snapshot, including the row's checksum. The row always contains its whole value, even if
+/// the store keeps that value in the blob file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct EncodedSnapshotRow {
     /// The table that the row belongs to.
     pub(crate) table: SnapshotRowTable,
-    /// The encoded key: text, raw bytes or big-endian numbers.
+    /// The row's key, encoded as bytes. Depending on the table, it holds text, raw bytes or big-endian numbers.
     pub(crate) key: Bytes,
-    /// The encoded record, followed by its checksum.
+    /// The row's value, which is an encoded record followed by a checksum.
     pub(crate) value: Bytes,
 }
 
@@ -80,13 +81,13 @@ impl SnapshotCursor {
         after: None,
     };
 
-    /// The position before the first key version.
+    /// The cursor position just before the first row of the `kv` table, which holds the key versions.
     const KV_START: SnapshotCursor = SnapshotCursor {
         table: SnapshotRowTable::Kv,
         after: None,
     };
 
-    /// Returns whether more key versions may follow this position.
+    /// Returns whether this cursor is in the `kv` table, so that more key versions may follow it.
     fn is_in_kv_table(&self) -> bool {
         self.table == SnapshotRowTable::Kv
     }
@@ -95,7 +96,7 @@ impl SnapshotCursor {
 /// A table key that can be encoded as bytes for a snapshot.
 pub(super) trait SnapshotRowKey: RowKey {
     fn pack(key: &Self::SelfType<'_>) -> Bytes;
-    /// Decodes a key. Returns `None` if `bytes` is not a valid result of `pack`.
+    /// Decodes a table key that `pack` has encoded. Returns `None` if `bytes` is not a valid encoding.
     fn unpack(bytes: &[u8]) -> Option<Self::SelfType<'_>>;
 }
 
@@ -158,15 +159,15 @@ impl SnapshotRowKey for (i64, i64) {
 pub(crate) struct StoreSnapshot {
     store: ReadTransaction,
     blobs: BlobReader,
-    /// Keeps the database open, because closing it would end the read transaction. The field is declared after `store`,
-    /// so that it is dropped later.
+    /// Keeps the redb database open, because closing the database would end the read transaction in the field `store`.
+    /// Rust drops fields in the order of their declaration, so this field must come after `store`.
     _store_file: Arc<StoreFile>,
     health: StoreHealth,
-    /// Last applied index.
+    /// Index of the last log entry that had been applied when the snapshot was taken.
     pub(crate) index: u64,
     /// Term of the last applied entry.
     pub(crate) term: u64,
-    /// The voters and learners.
+    /// The cluster's voters and learners at the time of the snapshot.
     pub(crate) conf_state: ConfState,
 }
 
@@ -206,8 +207,10 @@ impl StoreSnapshot {
         })
     }
 
-    /// Reads the rows after `cursor` until their total size reaches `bytes_soft_max`. At least one row is read if any
-    /// is left. Also returns the position after the last row read, or `None` at the end of the snapshot.
+    /// Reads the next batch of rows, starting after `cursor`. The batch ends once the total size of its rows reaches
+    /// `bytes_soft_max`. It holds at least one row, unless no rows are left.
+    ///
+    /// Returns the rows and the cursor for the next call. The cursor is `None` at the end of the snapshot.
     ///
     /// # Errors
     /// Returns [`StorageError::Corrupt`] if a row fails its checksum, so that a corrupt row is never sent.
@@ -221,8 +224,8 @@ impl StoreSnapshot {
             .guard(|| self.read_rows(cursor, bytes_soft_max, blobs))
     }
 
-    /// Reads rows like [`StoreSnapshot::rows`], but fills large values with zeros instead of reading them. This suffices to
-    /// compute sizes.
+    /// Reads rows in the same way as [`StoreSnapshot::rows`], but does not read the blob file. Each value that is
+    /// stored there is replaced by zeros of the same length. Use this when only the sizes of the rows are needed.
     ///
     /// # Errors
     /// Fails in the same cases as [`StoreSnapshot::rows`].
@@ -276,8 +279,8 @@ impl StoreSnapshot {
         Ok((batch.rows, next))
     }
 
-    /// Adds the state machine's metadata to `batch`. It is the only row of the `meta` table that is replicated rather
-    /// than member-specific.
+    /// Adds the row that holds the state machine's metadata to `batch`. No other row of the `meta` table belongs in a
+    /// snapshot, because the other rows are specific to this member.
     fn state_row(&self, after: Option<&[u8]>, batch: &mut RowBatch) -> Result<(), StorageError> {
         if after.is_none()
             && let Some(row) = self.store.open_table(META)?.get(STATE_KEY)?

@@ -5,11 +5,12 @@ pub(crate) use super::{EncodedSnapshotRow, SnapshotRowTable};
 use crate::pb::gatehousepb as pb;
 use xxhash_rust::xxh3::Xxh3;
 
-/// Initial value of the running checksum over a snapshot's parts.
+/// Initial value of the running checksum that covers all rows of a snapshot. A snapshot is sent in several parts, and
+/// the checksum is carried over from each part to the next.
 pub(crate) const CHECKSUM_START: u64 = 0;
 
-/// Returns the running checksum after `rows`, given its value `before` them. The result depends on the contents and
-/// order of all rows so far.
+/// Adds `rows` to a running checksum, and returns the new checksum. `before` is the checksum of all earlier rows. The
+/// result depends on the contents and the order of all rows so far.
 pub(crate) fn checksum(before: u64, rows: &[EncodedSnapshotRow]) -> u64 {
     let mut hash = Xxh3::with_seed(before);
     for row in rows {
@@ -32,7 +33,8 @@ pub(crate) fn rows_to_pb(rows: Vec<EncodedSnapshotRow>) -> Vec<pb::SnapshotRow> 
     rows.into_iter().map(row).collect()
 }
 
-/// Converts rows from protobuf. Returns `None` if a row belongs to a table that this version does not know.
+/// Converts the rows of a snapshot from protobuf. Returns `None` if a row belongs to a table that this Gatehouse
+/// version does not know.
 pub(crate) fn rows_from_pb(rows: Vec<pb::SnapshotRow>) -> Option<Vec<EncodedSnapshotRow>> {
     let row = |row: pb::SnapshotRow| {
         let known = SnapshotRowTable::ALL.into_iter();

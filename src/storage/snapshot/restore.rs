@@ -23,9 +23,11 @@ pub enum RestoreError {
 }
 
 impl Storage {
-    /// Replaces the state of this store with that of `backup`, as the initial state of a cluster of `members`. The
-    /// result is durable once the caller has awaited `Disk::barrier`, which waits for pending syncs to complete. No
-    /// member may start from the store before that.
+    /// Replaces the state of this store with the contents of `backup`. The store then holds the initial state of a new
+    /// cluster that consists of `members`.
+    ///
+    /// The caller must await `Disk::barrier` before it starts a member from the store. On the simulated disk, the
+    /// restored state becomes durable only during that call.
     ///
     /// # Errors
     /// Returns a [`RestoreError`] if the backup cannot be read or the store cannot be written.
@@ -64,8 +66,10 @@ impl Storage {
         Ok(())
     }
 
-    /// Runs `change` in its own transaction, which is committed without a disk sync. This is meant for the rows of a
-    /// snapshot that is not installed yet. They need not be durable, because startup removes them.
+    /// Runs `change` in its own transaction, and commits that transaction without a disk sync.
+    ///
+    /// Use this to write the rows of a snapshot that has not been installed yet. Such rows need not be durable, because
+    /// the member deletes them anyway when it restarts.
     ///
     /// # Errors
     /// Returns the error of `change`, or [`StorageError::Failed`] on a disk error.
@@ -78,8 +82,8 @@ impl Storage {
         transaction.commit().map(drop)
     }
 
-    /// Makes the backup's rows, which are in temporary tables so far, the store's state. This works like installing a
-    /// snapshot from a leader.
+    /// Finishes a restore. The backup's rows have been written to temporary tables, and this function makes those
+    /// tables the store's state. It does so in the same way as when a snapshot from the leader is installed.
     fn install_restored(
         &self,
         meta: StateMeta,

@@ -33,7 +33,7 @@ const MEMBERS_STAGED: ChecksummedTable<u64> = TableDefinition::new("staged_membe
 const V2_STAGED: ChecksummedTable<&[u8]> = TableDefinition::new("staged_v2");
 
 impl Storage {
-    /// Removes the rows of any snapshot that was received before the restart but not installed.
+    /// Removes the temporary rows of a snapshot that the member received but did not install before it last stopped.
     pub(in crate::storage) fn clear_staging(&self) -> Result<(), StorageError> {
         let left_over = self.health.guard(|| {
             let store = self.store_file().database.begin_read()?;
@@ -149,8 +149,8 @@ impl WriteTables<'_> {
         })
     }
 
-    /// Writes key versions of an incoming snapshot to their temporary table, and stores their large values in the blob
-    /// file.
+    /// Writes the key versions of an incoming snapshot to the temporary table that will replace the `kv` table. Large
+    /// values are written to the blob file instead of into the rows.
     fn stage_versions(&self, rows: &[EncodedSnapshotRow]) -> Result<(), StorageError> {
         let is_small = |row: &EncodedSnapshotRow| row.value.len() < BLOB_BYTES_MIN;
         if rows.iter().all(is_small) {
@@ -175,7 +175,7 @@ impl WriteTables<'_> {
         self.stage_in(KV_STAGED, KV, &stored)
     }
 
-    /// Releases the blobs that the rows of `table` refer to, before the table is deleted.
+    /// Releases every blob that a row of `table` refers to. Call this before deleting the table.
     fn release_table_blobs<K: RowKey>(
         &self,
         table: ChecksummedTable<K>,
@@ -190,8 +190,8 @@ impl WriteTables<'_> {
         Ok(())
     }
 
-    /// Replaces the replicated state with the received snapshot in the temporary tables, and empties the raft log.
-    /// Returns the new state, read back from the tables.
+    /// Installs a received snapshot, whose rows have been collected in temporary tables. Those rows replace the store's
+    /// replicated state, and the raft log is emptied. Returns the new state, as read back from the store.
     ///
     /// # Errors
     /// Returns [`StorageError::Corrupt`] if the received state cannot be read or does not match `snapshot`. The caller
@@ -213,8 +213,9 @@ impl WriteTables<'_> {
         Ok(image)
     }
 
-    /// Installs the received snapshot like [`WriteTables::install`], but returns only the state machine's new metadata
-    /// instead of reading the whole state back.
+    /// Replaces the store's replicated state with a received snapshot, whose rows are staged in temporary tables.
+    /// Unlike [`WriteTables::install`], it does not read the whole new state back. It returns only the state machine's
+    /// new metadata.
     ///
     /// # Errors
     /// Fails in the same cases as [`WriteTables::install`].

@@ -25,8 +25,8 @@ fn new_store() -> (Storage, StateImage) {
     (storage, loaded.image)
 }
 
-/// Returns operations that cover everything a backup must hold: all kinds of key versions, leases, and a role that
-/// spans several rows.
+/// Returns test operations that create every kind of data that a backup must hold. The data includes all kinds of key
+/// versions and some leases. It also includes a role that is stored in several table rows.
 fn history() -> Vec<Op> {
     let key = |key: &str| Bytes::copy_from_slice(key.as_bytes());
     let put = |name: &str, length: usize, lease| {
@@ -144,9 +144,12 @@ fn backup_restore_recovers_everything_except_tokens_members_and_v2_data() {
     assert_eq!(State::restore(after.clone()).meta(), after.meta);
 }
 
-/// Builds an etcd database file with the history of the key `k`. Each element of `versions` is a revision and its
-/// change: `Some(true)` is a put, `Some(false)` is a deletion, and `None` is the marker that `etcdutl snapshot restore
-/// --bump-revision` writes.
+/// Builds an etcd database file that holds the history of a single key, `k`. Each element of `versions` is a revision
+/// together with the change made in it:
+///
+/// - `Some(true)` is a put.
+/// - `Some(false)` is a deletion.
+/// - `None` is the marker row that `etcdutl snapshot restore --bump-revision` writes.
 fn database(versions: &[(i64, Option<bool>)], compaction: i64, format: u32) -> Vec<u8> {
     let revision_key = |main: i64| [&main.to_be_bytes()[..], b"_", &[0; 8]].concat();
     let mut pages = PageWriter::new(4096);
@@ -242,8 +245,8 @@ fn backup_with_revision_gap_or_newer_format_is_rejected() {
     }
 }
 
-/// The test removes the snapshot's trailing SHA-256, so the reader can detect damage only through inconsistencies
-/// within the file.
+/// The test removes the SHA-256 checksum from the end of the snapshot. The checksum would otherwise reveal all damage
+/// at once, and the code that parses the file would never see damaged data.
 #[test]
 fn reading_a_damaged_etcd_snapshot_never_panics() {
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/testdata/etcd/3.6.db");

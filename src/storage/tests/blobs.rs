@@ -15,8 +15,8 @@ fn at(main: i64) -> KvRevision {
     KvRevision { main, sub: 0 }
 }
 
-/// Returns a large log entry whose data contains a value from byte 10 on. Also returns the write that applying the
-/// entry produces.
+/// Builds a log entry that imitates the put of a large value. The value consists of `fill` bytes, and starts at byte 10
+/// of the entry's data. Returns the entry, and the store write that applying it would produce.
 fn put(index: u64, fill: u8) -> (Entry, StoreWrite) {
     let mut data = vec![fill; LARGE + 20];
     data[..10].fill(0);
@@ -36,7 +36,8 @@ fn put(index: u64, fill: u8) -> (Entry, StoreWrite) {
     (entry, StoreWrite::Kv(at(main), version))
 }
 
-/// Appends a large log entry at `index` and returns the write that applying it produces.
+/// Appends a log entry for the put of a large value at `index`. Returns the store write that applying this entry would
+/// produce.
 pub(super) fn append_put(storage: &Storage, index: u64) -> StoreWrite {
     let (entry, write) = put(index, u8::try_from(index).unwrap());
     append(storage, &[entry], index - 1, index - 1);
@@ -231,8 +232,9 @@ fn defragmentation_shrinks_the_blob_file() {
     kept(&storage);
 }
 
-/// The applied value refers to the blob of its log entry instead of being written again, and defragmentation moves that
-/// blob before the entry is applied.
+/// When a large put is applied, its value is not written again. The stored value points into the blob that holds the
+/// log entry. In this test, defragmentation moves that blob before the entry is applied, so the value must point to the
+/// blob's new location.
 #[test]
 fn log_entry_applied_after_defragmentation_keeps_its_value() {
     let files = MemberFiles::default();

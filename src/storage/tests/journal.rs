@@ -5,7 +5,7 @@ use crate::storage::{Durability, LoadedStore, Storage, StorageError};
 use raft::eraftpb::{Entry, HardState};
 use redb::StorageBackend as _;
 
-/// In-memory store, journal and blob file of one member.
+/// The three files of one member, held in memory: the store, the journal and the blob file.
 #[derive(Clone, Debug, Default)]
 pub(super) struct MemberFiles {
     pub(super) store: CrashableFile,
@@ -23,7 +23,7 @@ impl MemberFiles {
         Storage::open(store, journal, self.blobs.clone(), &IDENTITY, 0)
     }
 
-    /// Returns a copy with only the synced contents, as after a power cut.
+    /// Simulates a power cut. Returns a copy of the member's files that contains only the data that has been synced.
     pub(super) fn crashed(&self) -> MemberFiles {
         MemberFiles {
             store: self.store.crashed(),
@@ -33,7 +33,7 @@ impl MemberFiles {
     }
 }
 
-/// An in-memory file that keeps only its synced contents in a crash.
+/// An in-memory file for tests that simulate a power cut. The power cut discards all data that has not been synced.
 #[derive(Clone, Debug, Default)]
 pub(super) struct CrashableFile {
     visible: SharedMemoryBackend,
@@ -47,7 +47,7 @@ impl CrashableFile {
         bytes
     }
 
-    /// Returns a copy with only the synced contents, as after a power cut.
+    /// Simulates a power cut. Returns a copy of this file that contains only the data that has been synced.
     fn crashed(&self) -> CrashableFile {
         let synced = self.synced.lock().unwrap().clone();
         let view = SharedMemoryBackend::default();

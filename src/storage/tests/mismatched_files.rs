@@ -7,8 +7,8 @@ use crate::storage::{Durability, StorageError};
 use raft::eraftpb::HardState;
 use redb::StorageBackend as _;
 
-/// Returns three successive offline copies of a member's files. Before each copy, the member ran and wrote two more
-/// entries to its write-ahead log (journal).
+/// Starts and stops a member's store three times, and returns a copy of the member's files after each stop, oldest
+/// first. Each run writes two more entries to the write-ahead log (journal).
 fn copies() -> [MemberFiles; 3] {
     let mut files = MemberFiles::default();
     [1, 3, 5].map(|first| {
@@ -118,8 +118,9 @@ fn blob_file_older_than_the_store_is_rejected() {
     drop(files.open());
 }
 
-/// The first record is long enough to overwrite the marker that identifies the journal's store. If the record is then
-/// torn, startup needs that marker to accept the journal.
+/// The journal file contains a marker that shows which store the journal belongs to. This test writes a first record
+/// that is long enough to reach the marker's offset, and then damages the record as a torn write would. The marker must
+/// have been moved out of the way, because startup needs it to accept the journal.
 #[test]
 fn journal_is_still_accepted_after_its_long_first_record_is_torn() {
     let files = MemberFiles::default();

@@ -304,8 +304,8 @@ fn commit_index_beyond_the_log_is_corrupt() {
     ));
 }
 
-/// Appends and applies `ops`, all of which must succeed, to a store with an empty log. Everything is durable
-/// afterwards.
+/// Appends one log entry for each of `ops` to `storage`, applies the operations, and syncs the store. The store's log
+/// must be empty beforehand, and every operation must succeed. Returns the resulting state.
 fn apply(storage: &Storage, image: StateImage, ops: Vec<Op>) -> State {
     let mut state = State::restore(image);
     let count = ops.len() as u64;
@@ -354,7 +354,8 @@ fn reopened_store_restores_the_same_state() {
     assert_eq!(storage.reader().unwrap().value(first).unwrap(), value);
 }
 
-/// Returns operations that, when applied, produce every kind of store write at least once, including a removal.
+/// Returns state machine operations for tests. Applying all of them produces every kind of `StoreWrite` at least once,
+/// including a write that removes a row.
 fn ops() -> Vec<Op> {
     let put = |key: &str, value: &str| {
         Op::Put(Put {
@@ -518,12 +519,13 @@ fn oversized_journal_file_is_rejected_without_being_read() {
     );
 }
 
-/// An in-memory backend that a test can modify while the store has it open.
+/// An in-memory redb storage backend. A test can keep a clone of it, and use the clone to modify the bytes while the
+/// store is open.
 #[derive(Clone, Debug, Default)]
 struct SharedMemoryBackend(std::sync::Arc<redb::backends::InMemoryBackend>);
 
 impl SharedMemoryBackend {
-    /// Flips one bit in every occurrence of `needle`.
+    /// Corrupts the file by flipping one bit in every occurrence of the bytes `needle`.
     fn corrupt(&self, needle: &[u8]) {
         let mut bytes = vec![0; usize::try_from(self.0.len().unwrap()).unwrap()];
         self.0.read(0, &mut bytes).unwrap();

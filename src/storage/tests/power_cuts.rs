@@ -9,13 +9,14 @@ use raft::eraftpb::{Entry, HardState};
 const SEEDS: u64 = 300;
 const BOOTS: u64 = 12;
 
-/// State of the power cut test for one seed: its RNG, the log entries that must survive, and statistics.
+/// State of the power cut test for one seed. It holds the random number generator, the index up to which log entries
+/// must survive, and a count of successful starts.
 #[derive(Default)]
 struct PowerCutRun {
     rng_state: u64,
-    /// Index of the last durable entry.
+    /// Index of the last log entry that is known to be durable. It must survive a power cut.
     durable: u64,
-    /// Number of boots in which the store opened successfully.
+    /// Number of simulated starts of the member in which the store was opened successfully.
     opened: u64,
 }
 
@@ -25,8 +26,10 @@ impl PowerCutRun {
         self.rng_state % limit
     }
 
-    /// Generates a batch of log entries after index `last`. Some batches are so large that their write-ahead log
-    /// (journal) record would overwrite the marker that identifies the journal's store.
+    /// Generates a batch of log entries that follow index `last`.
+    ///
+    /// Some batches are deliberately large. The journal file (the write-ahead log) contains a marker that shows which
+    /// store it belongs to, and the journal record of a large batch reaches the offset of that marker.
     fn entries(&mut self, last: u64) -> Vec<Entry> {
         let count = match self.below(8) {
             0 => 200,
@@ -35,7 +38,8 @@ impl PowerCutRun {
         entries(last + 1..=last + count, 1)
     }
 
-    /// Opens the store and writes a random number of batches of log entries. Stops early if the power fails.
+    /// Simulates one run of a member. Opens the store, and writes a random number of batches of log entries. Stops
+    /// early if the simulated power fails.
     async fn boot(&mut self, disk: &Disk) -> Result<(), StorageError> {
         let (store, journal, blobs) = (disk.backend(), disk.journal(), disk.blobs());
         let failed = |error| StorageError::from(redb::Error::Io(error));

@@ -14,13 +14,16 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 impl Storage {
-    /// Appends `entries` and the hard state to the write-ahead log (journal), and buffers them for the next
-    /// transaction. As with a [`Durability::Journaled`] transaction, they are durable once the caller has awaited
-    /// `Disk::barrier`, which waits for pending syncs to complete. [`Storage::entries`] does not return them until a
-    /// transaction has stored them.
+    /// Appends `entries` and `hard_state` to the write-ahead log (journal), without starting a store transaction. They
+    /// are also kept in the in-memory write buffer until the next transaction stores them. [`Storage::entries`] does
+    /// not return the entries before then.
     ///
-    /// Returns the transaction number given to the journal record. Returns `None` and does nothing if the journal or
-    /// the write buffer is full. The caller must then use a transaction.
+    /// As after a [`Durability::Journaled`] transaction, the caller must await `Disk::barrier` before it treats the
+    /// data as durable. On the simulated disk, a sync completes only during that call.
+    ///
+    /// Returns the transaction number that was assigned to the new journal record. If the journal or the write buffer
+    /// is full, writes nothing and returns `None`. The caller must then write the entries in a store transaction
+    /// instead.
     ///
     /// # Errors
     /// Returns [`StorageError::Failed`] on a disk error. Whether the entries are in the journal is then unknown.
@@ -50,8 +53,11 @@ impl Storage {
         Ok(Some(number))
     }
 
-    /// Encodes `entries` for a journal record. If they are large, their data is written and synced to the blob file
-    /// instead, and the references to those blobs are returned too.
+    /// Encodes `entries` for a journal record. Returns the encoded entries and a list of blob references.
+    ///
+    /// If the entries are small, they are encoded with their data, and the list is empty. If they are large, their data
+    /// is written to the blob file, which is then synced. The encoded entries then hold references to that data, and
+    /// the list holds the same references.
     fn encode_for_journal(
         &self,
         entries: &[Entry],
@@ -68,16 +74,18 @@ impl Storage {
         Ok((encoded, blobs.into_held_refs()))
     }
 
-    /// Buffers the writes of an applied log entry. Readers created afterwards see them immediately, and the next
-    /// transaction stores them. Call [`Storage::buffer_applied_state`] before that transaction begins.
+    /// Adds the writes that an applied log entry has produced to the in-memory write buffer. Readers that are created
+    /// afterwards see these writes immediately. The next store transaction writes them to the store. Call
+    /// [`Storage::buffer_applied_state`] before that transaction begins.
     pub(crate) fn buffer_writes(&self, writes: &[StoreWrite]) {
         let bytes = self.shared.write_buffer().add_writes(writes);
         self.shared.kv_bytes.fetch_add(bytes, Ordering::Relaxed);
     }
 
-    /// Buffers the state machine's metadata, which includes the applied index, together with a hard state whose commit
-    /// index is at least that applied index. Flushes the write buffer if it is full, and returns whether it was
-    /// flushed.
+    /// Adds the state machine's metadata `meta` and raft's `hard_state` to the in-memory write buffer. The commit index
+    /// in `hard_state` must be at least the applied index in `meta`.
+    ///
+    /// If the buffer is then full, flushes it to the store. Returns whether the buffer was flushed.
     ///
     /// # Errors
     /// Returns [`StorageError::Failed`] on a disk error.
@@ -97,7 +105,8 @@ impl Storage {
         Ok(!has_room)
     }
 
-    /// Stores the contents of the write buffer in a transaction that is committed without a disk sync.
+    /// Writes the contents of the in-memory write buffer to the store, in a transaction of their own. The transaction
+    /// is committed without a disk sync.
     ///
     /// # Errors
     /// Returns [`StorageError::Failed`] on a disk error.
@@ -105,8 +114,9 @@ impl Storage {
         self.begin(Durability::Deferred)?.commit().map(drop)
     }
 
-    /// Planted bug: makes the current applied index durable without the writes that led to it. The writes stay in the
-    /// write buffer, and the stored revision remains that of the previous transaction.
+    /// Implements a planted bug, which is a deliberate bug that the simulator can switch on. It syncs the current
+    /// applied index to disk, but omits the writes that the applied entries produced. Those writes stay in the
+    /// in-memory write buffer. The revision on disk remains the one that the previous transaction stored.
     pub(crate) fn planted_sync_without_writes(&self) -> Result<u64, StorageError> {
         let mut buffer = self.shared.write_buffer();
         let (writes, state) = (std::mem::take(&mut buffer.writes), buffer.state);
@@ -121,7 +131,8 @@ impl Storage {
         Ok(number)
     }
 
-    /// Returns a reader of the current values, including buffered ones.
+    /// Returns a reader for the current values of keys. It also sees the values that are still in the in-memory write
+    /// buffer.
     ///
     /// # Errors
     /// Returns [`StorageError::Failed`] on a disk error.

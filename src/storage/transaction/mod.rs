@@ -26,18 +26,23 @@ use std::cell::{Cell, RefCell};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-/// The durability of a store transaction's commit.
+/// Selects which files a store transaction syncs when it commits, and therefore when its changes become durable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Durability {
-    /// The store's file is synced. The commit is durable once the caller has awaited `Disk::barrier`, which waits for
-    /// pending syncs to complete.
+    /// The commit syncs the store's file, which makes all its changes durable.
+    ///
+    /// On a real disk, the sync is complete when the commit returns. On the simulated disk, the sync completes only
+    /// during `Disk::barrier`. The caller must therefore always await `Disk::barrier` before it relies on the commit.
     Synced,
-    /// Only new log entries and the hard state are synced, to the write-ahead log (journal). They are durable once the
-    /// caller has awaited `Disk::barrier`, which waits for pending syncs to complete. All other changes become durable
-    /// with the next sync of the store. If the journal is full, the store is synced instead.
+    /// The commit writes its new log entries and its hard state to the write-ahead log (journal), and syncs only the
+    /// journal. All its other changes become durable with the next sync of the store. If the journal is full, the
+    /// commit syncs the store instead.
+    ///
+    /// The caller must await `Disk::barrier` before it treats the synced data as durable. On the simulated disk, a sync
+    /// completes only during that call.
     Journaled,
-    /// Nothing is synced. The commit is visible immediately and becomes durable with the next sync of the store. Use
-    /// this for data that can be rebuilt from the raft log.
+    /// The commit does not sync any file. Its changes are visible immediately, but they become durable only when a
+    /// later transaction syncs the store. Use this for data that can be rebuilt from the raft log.
     Deferred,
 }
 
@@ -60,20 +65,22 @@ pub(crate) struct StoreTransaction {
 /// State shared by all write transactions of a store.
 #[derive(Clone)]
 pub(super) struct SharedWriteState {
-    /// Number of the latest transaction.
+    /// Sequence number of the latest store transaction. It is not raft's commit index.
     pub(super) last_commit: Arc<AtomicU64>,
     /// Total size in bytes of all key versions.
     pub(super) kv_bytes: Arc<AtomicU64>,
-    /// The write-ahead log (journal). Only the single writer locks it.
+    /// The write-ahead log, called the journal. The store has only one writer, and no other code takes this lock.
     pub(super) journal: Arc<Mutex<Journal>>,
-    /// Log entries and applied writes that wait in memory for the next transaction.
+    /// In-memory buffer whose contents the next transaction writes to the store. It holds new log entries, and the
+    /// writes that applying entries has produced.
     pub(super) write_buffer: Arc<Mutex<WriteBuffer>>,
     /// The blob file, which holds large values.
     pub(super) blobs: BlobFile,
 }
 
 impl SharedWriteState {
-    /// Returns whether the store should be synced to bound the replay work at the next start.
+    /// Returns whether the store should be synced now. That is the case when the journal or the blob file has received
+    /// much data since the last sync. Syncing then limits the work that the next startup has to redo.
     pub(super) fn is_sync_due(&self) -> bool {
         self.journal().is_full() || self.blobs.is_sync_due()
     }
@@ -124,7 +131,7 @@ impl StoreTransaction {
         Ok(transaction)
     }
 
-    /// Stores the contents of the write buffer in this transaction.
+    /// Writes the log entries and state changes that are waiting in the in-memory write buffer to this transaction.
     fn store_write_buffer(&self) -> Result<(), StorageError> {
         // Skip the journal, because it already holds the buffered entries.
         let mut tables = WriteTables {
@@ -149,7 +156,8 @@ impl StoreTransaction {
         }
     }
 
-    /// Commits with the requested durability and returns the transaction number. Blocks on disk I/O.
+    /// Commits the transaction with the durability that was chosen when it began. Returns the transaction's sequence
+    /// number. Blocks on disk I/O.
     ///
     /// # Errors
     /// Returns [`StorageError::Failed`] on a disk error. Whether the transaction took effect is then unknown until the
@@ -210,7 +218,8 @@ impl StoreTransaction {
 
 pub(super) type GuardedTable<'t, K> = PanicGuard<Table<'t, K, &'static [u8]>>;
 
-/// The tables of an open write transaction. The frequently used ones stay open, because opening a table costs a lookup.
+/// Handle through which an open write transaction modifies the store's tables. The handle keeps frequently used tables
+/// open, because opening a redb table costs a lookup each time.
 pub(crate) struct WriteTables<'t> {
     pub(super) transaction: &'t WriteTransaction,
     record: Option<&'t RefCell<pb::JournalRecord>>,
@@ -254,14 +263,14 @@ impl<'t> WriteTables<'t> {
         Ok(())
     }
 
-    /// Stores the format version and the version of this server.
+    /// Writes the current store format version and the version of this Gatehouse build to the `meta` table.
     pub(super) fn put_format(&mut self) -> Result<(), StorageError> {
         self.put_meta_row(FORMAT_KEY, &FORMAT.to_be_bytes())?;
         let version = Version::CURRENT.number();
         self.put_meta_row(VERSION_KEY, &version.to_be_bytes())
     }
 
-    /// Stores term, vote and commit index.
+    /// Stores raft's hard state, which consists of the term, the vote and the commit index.
     pub(crate) fn put_hard_state(&mut self, hard_state: &HardState) -> Result<(), StorageError> {
         let encoded = encode_raft(hard_state);
         self.put_meta_row(HARD_STATE_KEY, &encoded)?;
@@ -277,11 +286,11 @@ impl<'t> WriteTables<'t> {
         self.put_meta_row(STATE_KEY, &record::encode_meta(meta))
     }
 
-    /// Appends `entries` to a log that ends at `last_index`. If they overlap the log, they replace all existing entries
-    /// from their first index on.
+    /// Appends `entries` to the raft log, which currently ends at `last_index`. If the log already has entries at or
+    /// after the index of the first new entry, all of those are discarded.
     ///
-    /// If the old log extended beyond the new entries, the rest of it is removed, and the index of the first removed
-    /// entry is returned.
+    /// If the log is now shorter than before, returns the first index that it no longer contains. Otherwise returns
+    /// `None`.
     pub(crate) fn append(
         &mut self,
         entries: &[Entry],
@@ -325,7 +334,7 @@ impl<'t> WriteTables<'t> {
         })
     }
 
-    /// Stores the contents of the write buffer.
+    /// Writes everything in `buffer` to the tables of this transaction.
     fn put_write_buffer(&mut self, buffer: &WriteBuffer) -> Result<(), StorageError> {
         // Release the journal's blob references, because the log rows take their own.
         let held = buffer.held_blobs.iter();
@@ -343,7 +352,7 @@ impl<'t> WriteTables<'t> {
             .try_for_each(|meta| self.put_state(meta))
     }
 
-    /// Stores the writes of applied entries, in order.
+    /// Writes the changes that applied log entries have produced to the store's tables, in the given order.
     pub(crate) fn put_writes(&mut self, writes: &[StoreWrite]) -> Result<(), StorageError> {
         self.put_versions(writes)?;
         for write in writes {
@@ -387,7 +396,7 @@ impl<'t> WriteTables<'t> {
         Ok(())
     }
 
-    /// Stores the key versions in `writes`.
+    /// Writes the new key versions among `writes` to the `kv` table. Other kinds of writes are skipped.
     fn put_versions(&mut self, writes: &[StoreWrite]) -> Result<(), StorageError> {
         let is_version = |write: &StoreWrite| matches!(write, StoreWrite::Kv(..));
         if !writes.iter().any(is_version) {
@@ -443,8 +452,8 @@ impl<'t> WriteTables<'t> {
     }
 }
 
-/// Releases the blob that a removed row of the `log` table refers to. If the row is damaged, the blob stays allocated
-/// until the member restarts.
+/// Releases the blob of a log entry that has been removed from the `log` table. `row` is the removed row. If the row is
+/// damaged, its blob reference cannot be read, so the blob stays allocated until the member restarts.
 pub(super) fn release_entry_blob(blobs: &RefCell<BlobChangeSet>, index: u64, row: &[u8]) {
     let row = verify_checksum(LOG, &index, row).and_then(split);
     if let Ok((Some(blob), _)) = row {
@@ -452,7 +461,8 @@ pub(super) fn release_entry_blob(blobs: &RefCell<BlobChangeSet>, index: u64, row
     }
 }
 
-/// Releases the blob of a removed key version, and subtracts the version's size from `kv_bytes`.
+/// Updates the space accounting after a key version has been removed from the `kv` table. Subtracts the version's size
+/// from `kv_bytes`. If the version's value is in the blob file, also releases that blob.
 pub(super) fn release_version(
     blobs: &RefCell<BlobChangeSet>,
     kv_bytes: &Cell<u64>,
@@ -470,7 +480,8 @@ pub(super) fn release_version(
     }
 }
 
-/// Returns the table cached in `table`, opening it first if necessary.
+/// Returns the open table that is cached in `table`. If `table` is `None`, first opens the table `definition` in
+/// `transaction` and caches it.
 pub(super) fn get_or_open<'a, 't, K: RowKey>(
     table: &'a mut Option<GuardedTable<'t, K>>,
     definition: ChecksummedTable<K>,

@@ -9,11 +9,14 @@ use raft::eraftpb::Entry;
 use std::sync::atomic::Ordering;
 
 impl Storage {
-    /// Applies the journal's `records` to the store in one transaction, and syncs the store. `has_witness` is whether
-    /// the store has a valid reference to the blob by which startup detects an outdated copy of the blob file.
+    /// Applies the journal's `records` to the store in one transaction, and syncs the store.
     ///
-    /// The transaction is made even if there are no records. The journal thus starts over at every startup, and no
-    /// longer matches any copy of the store that was taken earlier.
+    /// The transaction is committed even if `records` is empty. Every startup therefore restarts the journal, so that
+    /// the journal no longer matches an earlier copy of the store.
+    ///
+    /// `has_witness` is true if the store has a valid reference to its witness blob. That is the last blob written
+    /// before a sync of the store, and startup reads it to detect an outdated blob file. If `has_witness` is false, the
+    /// stored reference is cleared.
     ///
     /// # Errors
     /// Returns [`StorageError::Corrupt`] if there is a gap between the store's raft log and the entries in the records.
@@ -45,7 +48,8 @@ impl Storage {
         Ok(())
     }
 
-    /// Replays one record onto a log that ends at `last_index`. Returns the new last index.
+    /// Applies one journal record to the store. `last_index` is the last index of the raft log before the record is
+    /// applied. Returns the last index afterwards.
     fn replay_one(
         &self,
         record: &pb::JournalRecord,
@@ -71,7 +75,8 @@ impl Storage {
         Ok(last.index)
     }
 
-    /// Decodes an entry of a journal record, reading its data from the blob file if necessary.
+    /// Decodes one raft log entry from a journal record. If the record holds only a reference to the entry's data,
+    /// reads that data from the blob file.
     fn read_journaled_entry(&self, entry: &Bytes) -> Result<Entry, StorageError> {
         let (Some(blob), rest) = split(entry)? else {
             return record::decode_journaled_entry(entry);

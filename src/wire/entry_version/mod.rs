@@ -13,17 +13,18 @@ use std::collections::BTreeMap;
 use std::sync::LazyLock;
 use table::FIELD_VERSIONS;
 
-/// Version information for one protobuf field or enum value of a log entry: the cluster version that introduced it, and
-/// its type.
+/// Describes one protobuf field or enum value that can occur in a log entry. It holds the cluster version that
+/// introduced the field or value. For a field that is itself a message or enum, it also holds the name of that type.
 #[derive(Clone, Copy)]
 struct FieldVersion {
     since: Version,
-    /// Name of the field's message or enum type, if the fields or values of that type must be checked for their
-    /// versions too.
+    /// Name of the field's protobuf type, if that type is a message or enum whose own fields or values must also be
+    /// checked for their cluster versions. Otherwise it is `None`.
     nested_type: Option<&'static str>,
 }
 
-/// Returns the minimum cluster version that can decode an entry produced by [`super::entry::encode`].
+/// Returns the lowest cluster version at which every member can decode `entry`. `entry` must have been produced by
+/// [`super::entry::encode`].
 pub(crate) fn required_version(entry: &Bytes) -> Version {
     // Skip the first byte, which is the entry format version.
     required_by_message("InternalRaftRequest", entry.get(1..).unwrap_or_default())
@@ -59,8 +60,11 @@ fn required_by_message(message: &str, mut rest: &[u8]) -> Version {
     needed
 }
 
-/// Looks up a field or enum value of `type_name` by its number. Returns `None` if the number is not in the table. Such
-/// a number can only have come from a client's request, and every server version accepts it unchanged.
+/// Looks up which cluster version introduced a protobuf field or enum value. `type_name` is the message or enum type,
+/// and `number` is the number of the field or value.
+///
+/// Returns `None` if `FIELD_VERSIONS` does not list the number. An unlisted number can only have been copied from a
+/// client's request, and every server version accepts such a number unchanged.
 fn lookup_field(type_name: &str, number: u64) -> Option<FieldVersion> {
     static FIELDS: LazyLock<BTreeMap<(&str, u64), FieldVersion>> = LazyLock::new(|| {
         let rows = FIELD_VERSIONS.iter();
@@ -70,7 +74,11 @@ fn lookup_field(type_name: &str, number: u64) -> Option<FieldVersion> {
     FIELDS.get(&(type_name, number)).copied()
 }
 
-/// Parses one row of the table that lists which cluster version introduced each protobuf field.
+/// Parses one row of `FIELD_VERSIONS`, the table that lists which cluster version introduced each protobuf field. The
+/// row says that version `since` introduced the fields in `spec` to the type `type_name`.
+///
+/// `spec` is a space-separated list of `name=number` or `name=number:Type` items. Returns one element for each field,
+/// keyed by the type name and the field number.
 fn parse_row(
     since: Version,
     type_name: &'static str,

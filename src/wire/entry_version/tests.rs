@@ -7,8 +7,8 @@ use crate::state::{Caller, Command, Op, Put, Txn, TxnOp, Version};
 use crate::wire::entry::encode;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Parses the `.proto` files that define log entries. Returns the fields or values of every message and enum, as
-/// `name=number` items like those in `FIELD_VERSIONS`.
+/// Parses the `.proto` files that define log entries. Returns a map from the name of each message or enum to its fields
+/// or values. Each field or value has the form `name=number`, as in `FIELD_VERSIONS`.
 fn protos() -> BTreeMap<String, BTreeSet<String>> {
     let files = [
         include_str!("../../../proto/internal.proto"),

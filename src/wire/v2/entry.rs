@@ -36,7 +36,8 @@ pub(in crate::wire) fn command_to_pb(command: &Command) -> pb::InternalV2Request
     }
 }
 
-/// Converts a v2 command from protobuf. Returns `None` if it is invalid or unknown to this version.
+/// Converts a command of etcd's v2 API from protobuf. Returns `None` if the command is invalid, or if this Gatehouse
+/// version does not know it.
 pub(in crate::wire) fn command_from_pb(request: pb::InternalV2Request) -> Option<Command> {
     let caller = match request.caller {
         None => Caller::Guest,

@@ -9,7 +9,8 @@ use crate::state::{PasswordHash, RoleName, UserName};
 use bytes::Bytes;
 use prost::Message as _;
 
-/// Encodes a v2 row as a key and a value. The value is `None` if the row is deleted.
+/// Encodes one item of v2 API data as the key and value of a row in the `v2` table. The value is `None` if the row is
+/// to be deleted.
 pub(crate) fn row_to_bytes(row: &V2Row) -> (Vec<u8>, Option<Vec<u8>>) {
     let key = |kind: u8, name: &[u8]| [&[kind], name].concat();
     match row {
@@ -35,7 +36,8 @@ pub(crate) fn row_to_bytes(row: &V2Row) -> (Vec<u8>, Option<Vec<u8>>) {
     }
 }
 
-/// Decodes a stored v2 row. Returns `None` if the key or value is malformed.
+/// Decodes a row of the store's `v2` table, which holds the data of etcd's v2 API. Returns `None` if the key or value
+/// is malformed.
 pub(crate) fn row_from_bytes(key: &[u8], value: &[u8]) -> Option<V2Row> {
     let (kind, name) = key.split_first()?;
     let text = || std::str::from_utf8(name).ok();

@@ -96,15 +96,17 @@ pub(super) static ROWS: &[DifferenceCheck] = &[
     },
 ];
 
-/// Whether Gatehouse denied the caller access while etcd did not return the same error.
+/// Whether Gatehouse rejected the call with an access error that etcd did not return.
 fn is_denied_only_by_gatehouse(difference: &ResponseDiff<'_>) -> bool {
     let denied = |error| difference.ours.failed_with(error) && !difference.etcd.failed_with(error);
     denied(DENIED) || denied(USER_EMPTY)
 }
 
-/// Recognises the `grant-without-keys` difference of `docs/differences.md`: etcd stores a permission whose key range is
-/// empty, while Gatehouse rejects it. The returned action revokes that permission on etcd. If the role does not exist,
-/// etcd has stored nothing, and no action is needed.
+/// Checks whether `difference` is the one that `docs/differences.md` calls `grant-without-keys`. In that case, etcd has
+/// accepted a permission for an empty key range, while Gatehouse has rejected it.
+///
+/// The returned action revokes that permission on etcd, so that both servers have the same state again. If the role
+/// does not exist, etcd has stored no permission, so the returned action does nothing.
 fn explain_empty_grant(difference: &ResponseDiff<'_>) -> Option<ResyncAction> {
     let Request::RoleGrantPermission(grant) = &difference.step.request else {
         return None;

@@ -228,7 +228,7 @@ fn keys(response: &pb::RangeResponse) -> String {
     response.kvs.iter().map(key).collect::<Vec<_>>().join(", ")
 }
 
-/// Formats the permissions that start at `key`, for example `read b, write b..c`.
+/// Formats those permissions in `response` whose key range starts at `key`. An example result is `read b, write b..c`.
 fn permissions_at(response: &pb::AuthRoleGetResponse, key: &[u8]) -> String {
     let at_key = response.perm.iter().filter(|perm| perm.key == key);
     let one = |perm: &authpb::Permission| {
@@ -241,9 +241,11 @@ fn permissions_at(response: &pb::AuthRoleGetResponse, key: &[u8]) -> String {
     at_key.map(one).collect::<Vec<_>>().join(", ")
 }
 
-/// Recognises the `grant-again` difference of `docs/differences.md`: after a key range is granted twice, etcd lists it
-/// twice, while Gatehouse keeps only the last grant. The returned action revokes the range on etcd and then grants it
-/// as Gatehouse has it.
+/// Checks whether `difference` is the one that `docs/differences.md` calls `grant-again`. If a role is granted the same
+/// key range twice, etcd lists both grants, while Gatehouse keeps only the last grant.
+///
+/// The returned action revokes the range on etcd, and then grants it once with the permission type that Gatehouse
+/// lists.
 fn explain_repeated_grant(difference: &ResponseDiff<'_>) -> Option<ResyncAction> {
     let etcd = difference.etcd.permissions.as_ref()?;
     let ours = difference.ours.permissions.as_ref()?;

@@ -8,16 +8,17 @@ use crate::etcd::EtcdVersion;
 /// Parsed row of `docs/differences.md`.
 pub(super) struct DocumentedDifference {
     pub(super) id: String,
-    /// Documented result of etcd.
+    /// The result that etcd returns, according to this row of `docs/differences.md`.
     pub(super) etcd: String,
-    /// Documented result of Gatehouse.
+    /// The result that Gatehouse returns, according to this row of `docs/differences.md`.
     pub(super) ours: String,
     since: Vec<EtcdVersion>,
     before: Vec<EtcdVersion>,
 }
 
 impl DocumentedDifference {
-    /// Whether the documented result of etcd applies to the release `version`.
+    /// Whether the etcd behaviour that this row of `docs/differences.md` describes applies to the etcd release
+    /// `version`.
     pub(super) fn applies_to(&self, version: EtcdVersion) -> bool {
         let before = |releases: &[EtcdVersion]| version.is_before(releases);
         (self.since.is_empty() || !before(&self.since))
@@ -25,7 +26,7 @@ impl DocumentedDifference {
     }
 }
 
-/// Returns the rows of all tables in the document.
+/// Parses `docs/differences.md`, and returns the rows of all its tables.
 pub(super) fn rows() -> Vec<DocumentedDifference> {
     include_str!("../../../docs/differences.md")
         .lines()
@@ -54,7 +55,8 @@ fn first_code_span(cell: &str) -> String {
         .to_owned()
 }
 
-/// Parses the slash-separated versions that follow `word` in `cell`.
+/// Parses the etcd versions that follow `word` in a table cell of `docs/differences.md`. For example, in `before
+/// 3.6.9/3.7.1`, two versions follow the word `before`. Returns an empty list if `cell` does not contain `word`.
 fn releases(cell: &str, word: &str) -> Vec<EtcdVersion> {
     let Some((_, rest)) = cell.split_once(word) else {
         return Vec::new();

@@ -7,9 +7,9 @@ use crate::differential::request::format_error;
 use gatehouse::pb::etcdserverpb as pb;
 use tonic::Status;
 
-/// Clients for one server that has auth enabled.
+/// Test fixture for one server that has auth enabled. It holds clients that call the server as different users.
 pub(super) struct AuthFixture {
-    /// Client address of the server.
+    /// Address on which the server accepts clients.
     pub(super) address: String,
     /// Client without a token.
     pub(super) anonymous: GrpcTestClient,
@@ -20,7 +20,8 @@ pub(super) struct AuthFixture {
 }
 
 impl AuthFixture {
-    /// Deletes the users, roles and keys of the previous check, creates the standard users and enables auth.
+    /// Resets the server at `address` for the next check. Deletes the users, roles and keys that the previous check
+    /// left behind. Then creates the standard test users and enables auth.
     pub(super) async fn reset(address: &str) -> AuthFixture {
         let anonymous = GrpcTestClient::anonymous(address);
         if let Ok(token) = anonymous.login("root", "rootpw").await {

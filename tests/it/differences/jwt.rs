@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 const KEYS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/src/credential/testdata");
 
-/// Returns the `--auth-token` flag that both servers are started with.
+/// Returns the `--auth-token` flag with which the JWT checks start both Gatehouse and etcd.
 pub(super) fn flag() -> String {
     format!("--auth-token=jwt,sign-method=RS256,pub-key={KEYS}/rsa.pub,priv-key={KEYS}/rsa.key")
 }
@@ -56,8 +56,8 @@ pub(super) static ROWS: &[DifferenceCheck] = &[
     },
 ];
 
-/// Applies `change` to the claims of alice's JWT and signs it again with the valid signing key. Returns the result of a
-/// read that sends the modified JWT.
+/// Takes a JWT of the user `alice`, modifies its claims with `change`, and signs it again with the valid signing key.
+/// Sends a read with the modified JWT, and returns the result.
 async fn read_with_claims(fixture: &AuthFixture, change: impl Fn(&mut Value)) -> String {
     let token = fixture.anonymous.login("alice", "alicepw").await.unwrap();
     let claims = BASE64.decode(token.split('.').nth(1).unwrap()).unwrap();

@@ -60,8 +60,8 @@ async fn grant(client: &GrpcTestClient) -> i64 {
     client.lease_grant(grant).await.unwrap().id
 }
 
-/// Calls the Lock, Campaign and Leader RPCs, first as a user without permission and then without a token. Returns the
-/// distinct gRPC status codes of the errors.
+/// Calls the Lock, Campaign and Leader RPCs, first as a user without permission and then without a token. All these
+/// calls fail. Returns the names of their distinct gRPC status codes, joined by "or".
 async fn denial_codes(fixture: &AuthFixture) -> String {
     let mut codes = Vec::new();
     for (client, text) in [

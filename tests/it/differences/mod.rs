@@ -27,17 +27,21 @@ use std::pin::Pin;
 pub(crate) struct DifferenceCheck {
     /// Name of the row in `docs/differences.md` that describes the difference.
     pub(crate) id: &'static str,
-    /// Function that makes the calls which show the difference. It returns the server's result in the wording of
-    /// `docs/differences.md`.
+    /// Function that sends the calls on which etcd and Gatehouse differ to one server. It returns a description of that
+    /// server's response, worded so that it can be compared with the text in `docs/differences.md`.
     run: for<'g> fn(&'g AuthFixture) -> DifferenceCheckFuture<'g>,
-    /// Function that the differential test calls when etcd and Gatehouse respond differently. If this documented
-    /// difference is the cause, the function returns how to bring both servers back to the same state. The field is
-    /// `None` if the test's random calls cannot trigger this difference.
+    /// Function that recognises this documented difference during the differential test. The test calls it whenever
+    /// etcd and Gatehouse respond differently to a random call.
+    ///
+    /// If this difference is the cause, the function returns the action that brings both servers back to the same
+    /// state. Otherwise the function returns `None`.
+    ///
+    /// The field itself is `None` if the random calls can never trigger this difference.
     pub(crate) explains: Option<fn(&ResponseDiff<'_>) -> Option<ResyncAction>>,
 }
 
-/// Future that runs the check for one row of `docs/differences.md`. It resolves to the server's result, in the wording
-/// of that document.
+/// Future that runs the check for one row of `docs/differences.md` against one server. It resolves to a description of
+/// the server's response, worded so that it can be compared with the text in that row.
 type DifferenceCheckFuture<'g> = Pin<Box<dyn Future<Output = String> + 'g>>;
 
 /// Pair of differing responses from etcd and Gatehouse to the same call.
@@ -52,8 +56,8 @@ pub(crate) struct ResponseDiff<'a> {
 }
 
 impl ResponseDiff<'_> {
-    /// Whether the etcd under test predates a change. `releases` lists the first releases that have the change,
-    /// separated by slashes.
+    /// Whether the etcd under test is too old to have a certain change in behaviour. `releases` lists the first release
+    /// with that change in each minor series, for example `3.5.28/3.6.9`.
     fn is_before(&self, releases: &str) -> bool {
         let releases: Option<Vec<EtcdVersion>> =
             releases.split('/').map(EtcdVersion::parse).collect();
@@ -62,7 +66,8 @@ impl ResponseDiff<'_> {
     }
 }
 
-/// Action that brings etcd and Gatehouse back to the same state after a call on which they differ in a documented way.
+/// Action that brings etcd and Gatehouse back to the same state. The differential test performs it after the two
+/// servers have handled a call differently, in one of the ways that `docs/differences.md` lists.
 pub(crate) enum ResyncAction {
     /// No action is needed, because the servers still have the same state.
     Nothing,
@@ -70,12 +75,13 @@ pub(crate) enum ResyncAction {
     RetryOnGatehouse,
     /// Repeat the call on etcd as an administrator, and compare the new response with Gatehouse's.
     RetryOnEtcd,
-    /// Send these requests to etcd as an administrator.
+    /// Send these requests to etcd as an administrator, so that etcd reaches the same state as Gatehouse.
     RunOnEtcd(Vec<Request>),
 }
 
 impl DifferenceCheck {
-    /// Returns the checks that run on servers with default flags. This excludes the checks for JWTs and for the v2 API.
+    /// Returns the difference checks that run on servers started with default flags. The checks for JWTs and for the v2
+    /// API need extra flags, so they are not included.
     pub(crate) fn all() -> impl Iterator<Item = &'static DifferenceCheck> {
         deliberate::ROWS
             .iter()
@@ -124,8 +130,8 @@ fn every_documented_difference_has_a_check_and_matches_both_servers() {
     );
 }
 
-/// Starts Gatehouse and etcd with `flags`, and runs the checks in `rows` on both. Returns a description of each result
-/// that contradicts `docs/differences.md`.
+/// Starts Gatehouse and etcd with `flags`, and runs each check in `rows` on both servers. `documented` holds the
+/// expected results from `docs/differences.md`. Returns one message for each result that differs from the expected one.
 fn check_rows(
     documented: &[DocumentedDifference],
     rows: impl Iterator<Item = &'static DifferenceCheck>,

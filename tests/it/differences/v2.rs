@@ -6,10 +6,11 @@ use crate::http::client::{HttpResponse, http_request};
 use crate::v2::server_pair::{FORM, basic_auth};
 use serde_json::{Value, json};
 
-/// Flag that both servers are started with.
+/// Command-line flag with which the v2 checks start both Gatehouse and etcd.
 pub(super) const FLAG: &str = "--enable-v2";
 
-/// Builds a `DifferenceCheck` from a function that takes the server's address and uses only HTTP.
+/// Builds the `DifferenceCheck` for one row of `docs/differences.md`. The arguments are the row's name and a function
+/// that performs the check. That function receives the server's address, and sends only HTTP requests.
 macro_rules! row {
     ($id:literal, $run:expr) => {
         DifferenceCheck {
@@ -123,8 +124,9 @@ struct V2Fixture {
 }
 
 impl V2Fixture {
-    /// Enables v2 auth and creates the user `u`, who may read the key patterns in `read` and write those in `write`.
-    /// The `guest` role may read the key patterns in `guests`.
+    /// Enables v2 auth and creates a user named `u`. That user may read the keys that match the patterns in `read`, and
+    /// may write the keys that match the patterns in `write`. The `guest` role may read the keys that match the
+    /// patterns in `guests`.
     fn reset(address: &str, (read, write): (&[&str], &[&str]), guests: &[&str]) -> V2Fixture {
         let v2 = V2Fixture {
             address: address.to_owned(),

@@ -30,7 +30,8 @@ impl CallGenerator {
         }
     }
 
-    /// Generates a disruptive call: AuthDisable, AuthEnable or UserDelete.
+    /// Generates an AuthDisable, AuthEnable or UserDelete call. These calls are disruptive because they affect whether
+    /// later calls are authorised.
     pub(super) fn disruptive_step(&mut self) -> DifferentialStep {
         let request = match self.rng.below(6) {
             0..2 => pb::AuthDisableRequest {}.into(),
@@ -49,8 +50,9 @@ impl CallGenerator {
         pb::AuthUserDeleteRequest { name }.into()
     }
 
-    /// Queues, with high probability, the calls that recreate `user` if it is one of the initial users. Otherwise
-    /// deletions would eventually leave the test without users.
+    /// Queues the calls that create `user` again after its deletion. This happens with a probability of 70 %, and only
+    /// for the users that the test creates at its start. Without it, random deletions would eventually leave the test
+    /// with no users.
     fn queue_recreation(&mut self, user: &str) {
         if FIRST_USERS.contains(&user) && self.rng.chance(70) {
             let password = self.rng.pick(&PASSWORDS).to_owned();

@@ -10,7 +10,8 @@ use pb::request_op::Request as Op;
 const KEYS: [&[u8]; 12] = [
     b"a", b"a", b"a\0", b"ab", b"b", b"b", b"b\xff", b"c", b"d", b"\0", b"\xff", b"",
 ];
-/// Range ends to choose from: empty (a single key), `\0` (no upper bound), and values before and after the keys.
+/// Values for the `range_end` field of generated requests. The empty value selects a single key, and `\0` means that
+/// the range has no upper bound. The other values sort before or after the keys that the test uses.
 const ENDS: [&[u8]; 11] = [
     b"", b"", b"\0", b"a", b"a\0", b"b", b"b", b"c", b"d", b"d", b"\xff",
 ];
@@ -24,7 +25,8 @@ pub(super) struct RevisionBounds {
 }
 
 impl RevisionBounds {
-    /// Returns a random revision, usually one that is readable.
+    /// Returns a random revision for a request. It usually lies between the compaction revision and the current
+    /// revision, so that the server can read it.
     fn random_revision(self, rng: &mut Rng) -> i64 {
         let span = usize::try_from(self.revision - self.compacted).unwrap_or(0) + 1;
         let inside = self.compacted + i64::try_from(rng.below(span.max(1))).unwrap();
@@ -98,8 +100,8 @@ fn delete(rng: &mut Rng) -> pb::DeleteRangeRequest {
     }
 }
 
-/// Generates a range request with unusual sort options: either an invalid sort order, or a sort target and a limit
-/// without a sort order.
+/// Generates a range request with unusual sort options. There are two kinds. One has an invalid sort order. The other
+/// has a sort target and a limit, but no sort order.
 ///
 /// An invalid sort target is never generated, because it crashes etcd before 3.6.0 (issue 13554).
 fn unusual_sort_request(rng: &mut Rng, revisions: RevisionBounds) -> pb::RangeRequest {

@@ -21,17 +21,18 @@ const FIRST_GRANTS: [(&str, i32, &str, &str); 3] = [
 ];
 pub(super) const PASSWORDS: [&str; 4] = ["one", "two", "with:colon", "ünïcode"];
 
-/// Generator of the random calls for one seed.
+/// Generates the random calls that the differential test sends for one seed.
 pub(super) struct CallGenerator {
     pub(super) rng: Rng,
-    /// Calls that are sent before any further random call.
+    /// Calls that are waiting to be sent. The generator produces no new random call until this queue is empty.
     pub(super) queue: VecDeque<DifferentialStep>,
-    /// Current password of each user that has one.
+    /// Current password of each user, by user name. Users without a password are absent.
     pub(super) passwords: BTreeMap<String, String>,
     auth_on: bool,
-    /// Revoke requests for the permissions granted so far. Some of these permissions may already be gone.
+    /// One revoke request for each permission that the test has granted so far. Some of these permissions may no longer
+    /// exist.
     pub(super) granted: Vec<pb::AuthRoleRevokePermissionRequest>,
-    /// Latest revision and compaction revision seen in successful calls.
+    /// The store's current revision and its compaction revision, as last seen in successful calls.
     revisions: data::RevisionBounds,
 }
 
@@ -49,7 +50,8 @@ impl CallGenerator {
         generator
     }
 
-    /// Returns the next queued call, or generates a random one.
+    /// Returns the next call for the differential test to send. Queued calls come first. If the queue is empty, a
+    /// random call is generated.
     pub(super) fn next(&mut self) -> DifferentialStep {
         if let Some(step) = self.queue.pop_front() {
             return step;
@@ -189,7 +191,8 @@ impl CallGenerator {
         });
     }
 
-    /// Picks a random caller for the next request. The caller is `root` with a probability of `percent` per cent.
+    /// Picks the credential for the next request at random. `percent` is the probability, in per cent, of picking
+    /// `root`.
     pub(super) fn caller(&mut self, percent: usize) -> StepCredential {
         if self.rng.chance(percent) {
             return StepCredential::User("root".into());

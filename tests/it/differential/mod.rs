@@ -20,20 +20,21 @@ use std::ops::Range;
 use std::time::Instant;
 use step::DifferentialStep;
 
-/// Default seeds, each of which runs on fresh servers. To use others, run `GATEHOUSE_DIFFERENTIAL_SEEDS=7..200 cargo
-/// test-real --test it differential`.
+/// Seeds that the differential test uses by default. The test starts new servers for each seed. To use other seeds, run
+/// `GATEHOUSE_DIFFERENTIAL_SEEDS=7..200 cargo test-real --test it differential`.
 const SEEDS: Range<u64> = 1..9;
 const SEEDS_VARIABLE: &str = "GATEHOUSE_DIFFERENTIAL_SEEDS";
-/// Number of calls per seed.
+/// Number of random calls that the differential test sends for each seed.
 const STEPS: usize = 1_500;
 
-/// Statistics accumulated over all seeds.
+/// Statistics of the differential test, summed over the runs of all seeds.
 #[derive(Default)]
 struct RunTotals {
     calls: u64,
-    /// Number of successes and errors by RPC name.
+    /// Maps each RPC name to the number of calls that succeeded and the number of calls that failed.
     outcomes: BTreeMap<&'static str, [u64; 2]>,
-    /// Number of times that each documented difference occurred, by its row name in `docs/differences.md`.
+    /// Number of times that each documented difference between etcd and Gatehouse occurred. The map key is the name of
+    /// the difference in `docs/differences.md`.
     explained: BTreeMap<&'static str, u64>,
 }
 

@@ -65,7 +65,8 @@ requests! {
 /// Result of a call, normalised so that it can be compared between two servers.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct NormalisedResponse {
-    /// Debug text of the response with cluster-specific values masked, or the error's code and message.
+    /// Outcome of the call. `Ok` holds the `Debug` text of the response, in which values that differ between clusters
+    /// are masked. `Err` holds the gRPC code and the message of the error.
     pub(crate) outcome: Result<String, String>,
     /// Token from an Authenticate response.
     pub(crate) token: Option<String>,
@@ -76,8 +77,8 @@ pub(crate) struct NormalisedResponse {
 /// Permission of a role: its type, key and range end.
 pub(crate) type PermissionEntry = (i32, Vec<u8>, Vec<u8>);
 
-/// Accessors for the response fields that the differential test needs as typed values. All other fields are compared
-/// only as text.
+/// Accessors for the few response fields whose values the differential test uses directly, such as the auth token. The
+/// test compares all other fields only through the response's `Debug` text.
 trait ResponseFields: Debug {
     fn token(&self) -> Option<String> {
         None
@@ -142,7 +143,8 @@ impl NormalisedResponse {
         }
     }
 
-    /// Whether the call failed with the given code and message, formatted as by `format_error`.
+    /// Whether the call failed with the error `expected`. That string holds the gRPC code and the message, in the form
+    /// that `format_error` produces.
     pub(crate) fn failed_with(&self, expected: &str) -> bool {
         self.outcome.as_ref().is_err_and(|error| error == expected)
     }
@@ -162,21 +164,23 @@ impl NormalisedResponse {
         rest[..end].parse().ok()
     }
 
-    /// Whether both responses are equal, ignoring the value of the token.
+    /// Whether `self` and `other` are equal. The auth token in an Authenticate response is not compared, because each
+    /// server issues different tokens.
     pub(crate) fn is_equivalent(&self, other: &NormalisedResponse) -> bool {
         self.outcome == other.outcome && self.token.is_some() == other.token.is_some()
     }
 }
 
-/// Formats an error as `PermissionDenied: permission denied`, without the `etcdserver: ` prefix.
+/// Formats a gRPC error as its code followed by its message, for example `PermissionDenied: permission denied`. The
+/// prefix `etcdserver: ` is removed from the message.
 pub(crate) fn format_error(status: &Status) -> String {
     let message = status.message();
     let text = message.strip_prefix("etcdserver: ").unwrap_or(message);
     format!("{:?}: {text}", status.code())
 }
 
-/// Replaces each non-zero number that follows `name` in `text` with `_`. Such a number differs between clusters, so the
-/// test compares only whether it is zero.
+/// Returns `text` with the values of the field `name` masked. Each non-zero number that follows `name` is replaced with
+/// `_`, and a zero is kept. Use this for fields such as the cluster id, whose values differ between any two clusters.
 fn masked(text: &str, name: &str) -> String {
     let mut parts = text.split(name);
     let mut out = parts.next().unwrap_or_default().to_owned();

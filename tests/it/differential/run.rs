@@ -8,7 +8,8 @@ use crate::etcd::{EtcdCluster, EtcdVersion};
 use crate::harness::GatehouseCluster;
 use std::collections::BTreeMap;
 
-/// State of one differential run: a fresh etcd, a fresh Gatehouse member and statistics.
+/// State of the differential test for one seed. It holds a newly started etcd server, a newly started Gatehouse server,
+/// and statistics about the calls sent to them.
 pub(super) struct DifferentialRun {
     _etcd: EtcdCluster,
     _cluster: GatehouseCluster,
@@ -16,26 +17,28 @@ pub(super) struct DifferentialRun {
     etcd: ServerSession,
     ours: ServerSession,
     auth_on: bool,
-    /// Number of times that each documented difference occurred, by its row name in `docs/differences.md`.
+    /// Number of times that each documented difference between etcd and Gatehouse occurred. The map key is the name of
+    /// the difference in `docs/differences.md`.
     pub(super) explained: BTreeMap<&'static str, u64>,
-    /// Number of successes and errors by RPC name.
+    /// Maps each RPC name to the number of calls that succeeded and the number of calls that failed.
     pub(super) outcomes: BTreeMap<&'static str, [u64; 2]>,
 }
 
-/// Difference between the servers that no row of `docs/differences.md` explains.
+/// A difference between the responses of etcd and Gatehouse that is not listed in `docs/differences.md`.
 pub(super) struct UnexplainedDiff {
     pub(super) step: DifferentialStep,
     pub(super) etcd: NormalisedResponse,
     pub(super) ours: NormalisedResponse,
-    /// Names of the rows of `docs/differences.md` that explained part of the difference.
+    /// Names of the documented differences, from `docs/differences.md`, that account for a part of this difference but
+    /// not for all of it.
     pub(super) rows: Vec<&'static str>,
-    /// Reason why the servers could not be brought back to the same state. It is empty if no documented difference
-    /// matched.
+    /// Explains why the attempt to bring etcd and Gatehouse back to the same state failed. The string is empty if no
+    /// documented difference matched, because no such attempt is made then.
     pub(super) resync_error: String,
 }
 
 impl DifferentialRun {
-    /// Starts both servers.
+    /// Starts a new etcd server and a new Gatehouse server. `version` is the version of the installed etcd.
     pub(super) fn start(version: EtcdVersion) -> DifferentialRun {
         let (etcd, cluster) = std::thread::scope(|scope| {
             let etcd = scope.spawn(EtcdCluster::start);
@@ -54,8 +57,10 @@ impl DifferentialRun {
         }
     }
 
-    /// Runs one step on both servers and leaves them in the same state. Returns the step's response. If the call had to
-    /// be repeated to bring the servers back to the same state, that is the response to the repeated call.
+    /// Sends the call of one step to both etcd and Gatehouse, and returns the response.
+    ///
+    /// If the servers respond differently in a documented way, this function brings them back to the same state. That
+    /// may require repeating the call on one server. The response to the repeated call is then returned.
     pub(super) async fn execute(
         &mut self,
         step: &DifferentialStep,
@@ -114,8 +119,11 @@ impl DifferentialRun {
         Ok(ours)
     }
 
-    /// Performs `action` to bring both servers back to the same state. Updates `etcd` and `ours` (Gatehouse's response)
-    /// to the responses that should be compared next.
+    /// Performs `action` to bring etcd and Gatehouse back to the same state after they have responded differently to
+    /// `request`.
+    ///
+    /// `etcd` holds etcd's response, and `ours` holds Gatehouse's response. This function overwrites one of them, for
+    /// example with the response to a repeated call. The caller then compares the two again.
     async fn resync(
         &mut self,
         action: ResyncAction,

@@ -8,10 +8,11 @@ use crate::client::block_on;
 use crate::etcd::EtcdVersion;
 use std::time::{Duration, Instant};
 
-/// Time budget for minimising.
+/// Maximum time spent on shrinking a failing sequence of calls to a shorter one that still fails.
 const TIME_BUDGET: Duration = Duration::from_secs(60);
 
-/// Returns a subset of `steps` on whose last step etcd and Gatehouse still differ in an undocumented way.
+/// Shrinks a failing test case by removing steps from it. In the shorter sequence that is returned, etcd and Gatehouse
+/// still respond differently to the last step, and no documented difference explains why.
 pub(super) fn shrink(
     version: EtcdVersion,
     mut steps: Vec<DifferentialStep>,

@@ -4,12 +4,12 @@ use super::request::{NormalisedResponse, Request};
 use crate::client::GrpcTestClient;
 use std::collections::BTreeMap;
 
-/// Credential with which a step's request is sent.
+/// The credential that the differential test sends with one request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum StepCredential {
-    /// No token.
+    /// The request is sent without an auth token.
     Anonymous,
-    /// The given string, sent unchanged as the token.
+    /// Sends this string unchanged as the auth token.
     LiteralToken(String),
     /// The token from this user's latest login, or an invalid token if the user has not logged in.
     User(String),
@@ -26,10 +26,11 @@ pub(crate) struct DifferentialStep {
     pub(crate) request: Request,
 }
 
-/// Client for one of the two compared servers, with the tokens that this server has issued.
+/// Client for one of the two servers in the differential test, either etcd or Gatehouse. It remembers the auth tokens
+/// that its server has issued.
 pub(crate) struct ServerSession {
     anonymous: GrpcTestClient,
-    /// Tokens from the latest and the previous login, by user name.
+    /// Maps each user name to the tokens of that user's last two logins, the newer token first.
     tokens: BTreeMap<String, (String, String)>,
     root_password: String,
 }
@@ -46,7 +47,7 @@ impl ServerSession {
         }
     }
 
-    /// Sends the step's request with the credential of its caller.
+    /// Sends the step's request to this server, with the credential that the step specifies.
     pub(super) async fn execute(&mut self, step: &DifferentialStep) -> NormalisedResponse {
         let response = match self.client(&step.caller) {
             Some(client) => step.request.send(&client).await,
@@ -56,7 +57,8 @@ impl ServerSession {
         response
     }
 
-    /// Records the token or the root password from a successful call, for use in later steps.
+    /// Remembers the credentials that a successful call has produced, so that later steps can use them. An Authenticate
+    /// call produces a token. A call that creates `root` or changes its password produces a new root password.
     pub(super) fn record_credentials(&mut self, request: &Request, response: &NormalisedResponse) {
         if response.outcome.is_err() {
             return;
@@ -78,7 +80,8 @@ impl ServerSession {
         }
     }
 
-    /// Sends `request` as [`StepCredential::Administrator`].
+    /// Logs in as `root` and sends `request` with the new token. If the login fails, for example because auth is
+    /// disabled, sends `request` without a token.
     pub(super) async fn as_root(&self, request: &Request) -> NormalisedResponse {
         match self.anonymous.login("root", &self.root_password).await {
             Ok(token) => {

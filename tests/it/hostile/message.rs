@@ -4,10 +4,11 @@
 
 use prost::encoding::{WireType, encode_key, encode_varint};
 
-/// Seeded generator of malformed protobuf messages, based on SplitMix64.
+/// Generator of random, malformed protobuf messages. The field is the state of its SplitMix64 random number generator.
 pub(super) struct MessageFuzzer(u64);
 
-/// Pool of strings: user and role names, keys, a password and edge cases.
+/// Strings from which the fuzzer picks field values. They include user names, role names, keys, a password and some
+/// edge cases.
 const TEXTS: [&str; 16] = [
     "",
     "",
@@ -27,7 +28,7 @@ const TEXTS: [&str; 16] = [
     " ",
 ];
 
-/// Pool of numbers: small values and the boundaries of the integer types.
+/// Numbers from which the fuzzer picks field values. They are small numbers and the limits of the integer types.
 const NUMBERS: [u64; 12] = [
     0,
     1,
@@ -43,10 +44,11 @@ const NUMBERS: [u64; 12] = [
     u64::MAX,
 ];
 
-/// Maximum nesting depth of generated transactions. The protobuf decoder's limit is 100.
+/// Maximum nesting depth of the transactions that the fuzzer generates. It deliberately exceeds the protobuf decoder's
+/// limit of 100.
 const DEPTH_MAX: u64 = 110;
 
-/// Size of a large value, in bytes.
+/// Size in bytes of the large values that the fuzzer puts into some messages.
 const LARGE: usize = 60_000;
 
 /// Size of a value that exceeds the request size limit, in bytes.
@@ -101,8 +103,8 @@ impl MessageFuzzer {
         message
     }
 
-    /// Appends random fields to `message`, with the types that the protocol defines. `shape` lists these types, one
-    /// character per field.
+    /// Appends fields with random values to `message`. Each field has the type that the `.proto` definition requires.
+    /// `shape` lists these types with one character for each field, for example `t` for text and `n` for a number.
     fn typed_fields(&mut self, message: &mut Vec<u8>, shape: &str, depth: u64, avoid_root: bool) {
         for (number, kind) in (1..).zip(shape.chars()) {
             if self.one_in(4) {
@@ -150,7 +152,8 @@ impl MessageFuzzer {
         bytes(message, number, &content);
     }
 
-    /// Appends fields of random wire types, ignoring the protocol's schema.
+    /// Appends fields with random protobuf wire types to `message`, regardless of the types that the `.proto`
+    /// definition requires.
     fn arbitrary_fields(&mut self, message: &mut Vec<u8>, depth: u64, avoid_root: bool) {
         for number in 1..=12 {
             // Include the first three fields more often, because they hold the main arguments of most calls.
@@ -212,7 +215,8 @@ impl MessageFuzzer {
         }
     }
 
-    /// Generates nested transactions to a random depth, which may be below or above the decoder's limit.
+    /// Wraps `message` in a random number of nested transactions. The nesting may be deeper than the protobuf decoder
+    /// allows.
     fn nested_txns(&mut self, message: &mut Vec<u8>) {
         for _ in 0..self.below(DEPTH_MAX) {
             // Field 4 of `RequestOp` is `request_txn`, and field 2 of `TxnRequest` is `success`.
@@ -231,9 +235,16 @@ const COMPARISON: char = 'c';
 const PERMISSION: char = 'p';
 const WATCH: char = 'w';
 
-/// Returns the field types of the request for the RPC `call`, one character per field, starting at field 1. The
-/// characters stand for text (`t`), number (`n`), transaction operation (`o`), compare (`c`), permission (`p`), watch
-/// request (`w`), and a message that holds a single number (`m`).
+/// Returns the field types of the request message of the RPC named `call`. The result has one character for each
+/// protobuf field, starting at field number 1:
+///
+/// - `t`: text
+/// - `n`: number
+/// - `o`: transaction operation
+/// - `c`: transaction compare
+/// - `p`: permission
+/// - `w`: watch request
+/// - `m`: nested message that holds a single number
 fn shape(call: &str) -> &'static str {
     match call {
         "Range" | "RangeStream" => "ttnnnnnnnnnnn",

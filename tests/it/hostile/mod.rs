@@ -23,19 +23,20 @@ use std::time::{Duration, Instant};
 use token::MalformedTokenPool;
 use tonic::{Code, Status};
 
-/// Default number of messages that each test sends to its member.
+/// Default number of random messages that each fuzz test sends to the member under test.
 const MESSAGES: u64 = 26_000;
 
-/// Number of concurrent clients.
+/// Number of clients that send malformed messages concurrently.
 const SENDERS: u64 = 24;
 
-/// Number of watch streams that stay open while the messages are sent.
+/// Number of idle watch streams that the test keeps open while it sends malformed messages.
 const STREAMS: usize = 100;
 
 /// Timeout for any response, with a margin for a loaded machine. The server's own request timeout is 7 s.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// Maximum growth of the member's memory, in bytes. It covers the accepted values and the requests in flight.
+/// Maximum number of bytes by which the member's memory use may grow during the test. The limit leaves room for the
+/// values that the member accepts and stores, and for the requests in flight.
 const GROWTH_MAX: u64 = 300 << 20;
 
 /// Directory with test-only JWT signing keys.
@@ -85,7 +86,8 @@ fn fuzz_member(tokens: &str) {
     eprintln!("responses by code: {sent:#?}; memory grew by {grown} bytes");
 }
 
-/// Sends all messages and returns the number of responses by status code.
+/// Sends all the random messages of one fuzz test to the member at `address`. Returns how many responses had each gRPC
+/// status code.
 async fn send_all(address: &str) -> BTreeMap<String, u64> {
     let anonymous = GrpcTestClient::anonymous(address);
     ensure_auth_enabled(&anonymous).await;
@@ -116,7 +118,8 @@ async fn send_all(address: &str) -> BTreeMap<String, u64> {
     counts
 }
 
-/// Makes sure that auth is enabled and `root` can log in. Messages sent with root's token may have undone that.
+/// Makes sure that auth is enabled and that the user `root` exists. The fuzzer sends some random requests as `root`,
+/// and such a request may have disabled auth or deleted that user.
 async fn ensure_auth_enabled(anonymous: &GrpcTestClient) {
     if anonymous.login("root", "rootpw").await.is_ok() {
         return;
@@ -133,10 +136,11 @@ async fn ensure_auth_enabled(anonymous: &GrpcTestClient) {
     anonymous.auth_enable(pb::AuthEnableRequest {}).await.ok();
 }
 
-/// Number of messages after which a sender logs in again, because some messages invalidate its token.
+/// Number of messages after which a fuzzing client logs in again. A new login is needed because some of the random
+/// messages invalidate the client's token.
 const MESSAGES_PER_LOGIN: u64 = 40;
 
-/// Sends `count` random messages in sequence, and returns the number of responses by status code.
+/// Sends `count` random messages, one after another. Returns how many responses had each gRPC status code.
 async fn send(
     address: String,
     tokens: Arc<MalformedTokenPool>,
@@ -183,8 +187,11 @@ async fn send(
     counts.into_iter().collect()
 }
 
-/// Whether the error was caused by the request. An internal error, except for a decoding failure, indicates a bug in
-/// the member. Unavailability or a timeout indicates that the member is down.
+/// Whether `status` is an error that a bad request may legitimately cause.
+///
+/// An `Internal` error counts only if it reports that the request could not be decoded. Any other `Internal` error
+/// indicates a bug in the member. An `Unavailable` error or a timeout does not count either, because it indicates that
+/// the member is down.
 fn is_client_error(status: &Status) -> bool {
     match status.code() {
         Code::Internal => status.message().contains("decode"),
@@ -203,8 +210,10 @@ async fn open_idle_stream(address: &str) -> Option<raw::IdleStream> {
         .await
 }
 
-/// Summary of a member's keys and auth data, for comparison across a restart. It excludes the hash of the auth state,
-/// because that hash changes whenever a member reports token usage in the background.
+/// Summary of a member's keys and auth data. The test compares the summaries from before and after a restart.
+///
+/// The summary does not include the hash of the auth state. That hash can change without any client request, because
+/// members report the use of tokens in the background.
 #[derive(Debug, PartialEq)]
 struct StateSummary {
     revision: i64,
@@ -214,8 +223,9 @@ struct StateSummary {
     roles: Vec<String>,
 }
 
-/// Reads the member's state, with the keys at `revision` (0 for the latest). A fixed revision is needed because a lease
-/// may expire at any time and delete its keys.
+/// Reads a summary of the member's state. The keys are read at `revision`, where 0 means the latest revision. To
+/// compare two summaries, read both at the same revision, because a lease may expire between the reads and delete its
+/// keys.
 async fn state_summary(root: &GrpcTestClient, revision: i64) -> StateSummary {
     let hash = root.hash_kv(pb::HashKvRequest { revision }).await.unwrap();
     let status = root.auth_status(pb::AuthStatusRequest {}).await.unwrap();

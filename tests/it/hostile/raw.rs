@@ -36,7 +36,7 @@ impl RawGrpcClient {
         RawGrpcClient(Channel::new(address, ChannelOptions::default()))
     }
 
-    /// Sends one message and waits for the first response or the end of the stream.
+    /// Sends `message` to the RPC named `call`, and waits for the first response or for the end of the response stream.
     pub(super) async fn call(
         &self,
         call: &str,
@@ -56,7 +56,8 @@ impl RawGrpcClient {
         responses.into_inner().message().await.map(drop)
     }
 
-    /// Opens a stream, sends one message and leaves the stream open. Returns `None` if the member rejects the stream.
+    /// Opens a gRPC stream for the RPC named `call`, sends one message and leaves the stream open. Returns `None` if
+    /// the member rejects the stream.
     pub(super) async fn open(&self, call: &str, message: Vec<u8>) -> Option<IdleStream> {
         let messages = iter([Bytes::from(message)]).chain(pending());
         let mut client = tonic::client::Grpc::new(self.0.clone());

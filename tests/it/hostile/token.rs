@@ -18,8 +18,8 @@ const TOO_LONG: usize = 40_000;
 pub(super) struct MalformedTokenPool(Vec<Vec<u8>>);
 
 impl MalformedTokenPool {
-    /// Builds the pool of tokens from altered copies of a fresh `root` token, and from strings that were never valid
-    /// tokens.
+    /// Builds the pool of malformed tokens. It logs in as `root`, and adds altered copies of the resulting token. It
+    /// also adds strings that were never valid tokens.
     pub(super) async fn collect(anonymous: &GrpcTestClient) -> MalformedTokenPool {
         let valid = anonymous.login("root", "rootpw").await.unwrap_or_default();
         let (start, end) = valid.split_at(valid.len() / 2);
@@ -54,8 +54,10 @@ impl MalformedTokenPool {
         MalformedTokenPool(texts)
     }
 
-    /// Picks the credential for a message, as a gRPC metadata key and a token. The token is `valid` in 70 % of calls
-    /// and comes from the pool in 20 %. In the other 10 %, the result is `None`.
+    /// Picks a random credential for one message, and returns it as a gRPC metadata key and a token.
+    ///
+    /// In 70 % of calls, the token is the argument `valid`. In 20 %, it is a malformed token from this pool. In the
+    /// remaining 10 %, the function returns `None`, so that no token is sent.
     pub(super) fn pick(
         &self,
         fuzzer: &mut MessageFuzzer,

@@ -11,8 +11,11 @@ use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::path::Path;
 
-/// Requests to send, as (user, path below `/v3/`, body). Bodies are JSON written with single quotes. Fields of protobuf
-/// type `bytes` are written as plain text here and base64-encoded before sending.
+/// Requests that the test sends to the JSON gateway. Each element holds the user name, the URL path after `/v3/`, and
+/// the body.
+///
+/// For readability, the JSON bodies here use single quotes, and fields of protobuf type `bytes` are in plain text. The
+/// test converts the quotes and base64-encodes those fields before it sends a body.
 #[rustfmt::skip]
 const REQUESTS: &[(&str, &str, &str)] = &[
     ("", "kv/put", "{'key':'foo','value':'bar'}"),
@@ -126,7 +129,8 @@ fn encode(json: &mut Value) {
     }
 }
 
-/// Removes the fields that differ between any two clusters, and `details`, which only later etcd releases have.
+/// Removes the fields of a JSON response that cannot be compared between servers. These are the fields whose values
+/// differ between any two clusters, and the `details` field, which only later etcd releases send.
 fn strip_variable_fields(json: &mut Value) {
     match json {
         Value::Object(fields) => {
@@ -140,7 +144,7 @@ fn strip_variable_fields(json: &mut Value) {
     }
 }
 
-/// JSON gateway client for one server, with a cache of tokens by user.
+/// Client for the JSON gateway of one server. It caches the auth token of each user.
 struct GatewayClient {
     address: String,
     tokens: BTreeMap<&'static str, String>,
@@ -243,8 +247,8 @@ fn json_gateway_rejects_invalid_token_with_401() {
     assert_eq!(found.status, 200, "{found:?}");
 }
 
-/// The client certificate might belong to a proxy between the browser and the member, so its CN must not identify the
-/// caller.
+/// A client certificate on a JSON gateway connection might belong to a proxy between the browser and the member. The
+/// certificate's common name (CN) must therefore not be used to identify the caller.
 #[test]
 fn certificate_cn_does_not_authenticate_json_gateway_calls() {
     let certificate = format!("{TLS_DIR}/member.crt");

@@ -61,7 +61,7 @@ fn stalled_requests_do_not_block_other_clients() {
     drop(open);
 }
 
-/// Maximum growth of a member's memory under any input, in bytes.
+/// Maximum number of bytes by which a member's memory use may grow, regardless of the input that the test sends.
 const GROWTH_BYTES_MAX: u64 = 256 << 20;
 
 #[test]

@@ -13,7 +13,7 @@ use std::process::{Command, Stdio};
 /// Type and label names of a metric family.
 type MetricSchema = (String, BTreeSet<String>);
 
-/// Response of one `/metrics` request, with the schema of each metric family.
+/// The response to one `/metrics` request, together with the type and label names of each metric family in it.
 struct MetricsScrape {
     text: String,
     schemas: BTreeMap<String, MetricSchema>,
@@ -45,7 +45,8 @@ impl MetricsScrape {
         MetricsScrape { text, schemas }
     }
 
-    /// Returns the sum of all samples of the metric `name` whose line contains each of `labels`.
+    /// Returns the sum of the samples of the metric `name`. A sample counts only if its line in the `/metrics` output
+    /// contains every string in `labels`.
     fn sum(&self, name: &str, labels: &[&str]) -> f64 {
         let lines = self.text.lines().filter(|line| {
             let rest = line.strip_prefix(name);
@@ -63,8 +64,8 @@ impl MetricsScrape {
     }
 }
 
-/// Parses the table in `docs/metrics.md` whose header starts with `head`. For each row, returns the names in backticks
-/// from its first cell and from its second cell.
+/// Parses the table in `docs/metrics.md` whose header line starts with `head`. Returns two lists for each row. They
+/// hold the names that appear in backticks in the row's first cell and in its second cell.
 fn documented_rows(head: &str) -> Vec<(Vec<String>, Vec<String>)> {
     let document = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/metrics.md");
     let document = fs::read_to_string(document).unwrap();
@@ -305,8 +306,8 @@ fn promtool_reports_no_warnings_beyond_those_for_etcd() {
     }
 }
 
-/// Returns the warnings of Debian's `promtool` (package `prometheus`) about the metrics, or `None` if it cannot parse
-/// them.
+/// Checks `metrics` with `promtool`, from Debian's `prometheus` package, and returns the tool's warnings. Returns
+/// `None` if the tool cannot parse the metrics.
 fn promtool_warnings(metrics: &MetricsScrape) -> Option<BTreeSet<String>> {
     let mut promtool = Command::new("promtool")
         .args(["check", "metrics"])

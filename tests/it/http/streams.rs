@@ -5,7 +5,8 @@ use crate::harness::{GatehouseCluster, WAIT_TIMEOUT};
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::TcpStream;
 
-/// Sends a request and leaves the connection open.
+/// Sends an HTTP POST request and leaves the connection open. Returns the connection, so that the caller can read the
+/// streamed response.
 fn open(address: &str, path: &str, body: &str) -> BufReader<TcpStream> {
     let mut stream = TcpStream::connect(address).unwrap();
     stream.set_read_timeout(Some(WAIT_TIMEOUT)).unwrap();

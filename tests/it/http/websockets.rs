@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::TcpStream;
 
-/// First byte of a final WebSocket text frame.
+/// First byte of a WebSocket frame that holds a complete text message (the FIN bit and the text opcode).
 const TEXT: u8 = 0x81;
 /// First byte of a WebSocket close frame.
 const CLOSE: u8 = 0x88;
@@ -38,7 +38,8 @@ impl WebSocketClient {
         WebSocketClient { stream, head }
     }
 
-    /// Sends a short text frame. Clients must mask their frames, so this uses an all-zero mask, which changes nothing.
+    /// Sends `text` in a short WebSocket text frame. The protocol requires clients to mask their frames. This function
+    /// uses an all-zero mask, which leaves the payload unchanged.
     fn send_text(&mut self, text: &str) {
         let length = u8::try_from(text.len()).ok().filter(|length| *length < 126);
         let mut frame = vec![
@@ -53,7 +54,8 @@ impl WebSocketClient {
         self.stream.get_mut().write_all(&frame).unwrap();
     }
 
-    /// Returns the next message, or `None` when the connection ends. Not every server sends a close frame.
+    /// Returns the next WebSocket message, or `None` when the connection ends. A connection that ends without a close
+    /// frame also gives `None`, because not every server sends that frame.
     fn receive(&mut self) -> Option<Value> {
         let mut head = [0; 2];
         if self.stream.read_exact(&mut head).is_err() || head[0] == CLOSE {

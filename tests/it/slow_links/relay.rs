@@ -74,8 +74,8 @@ impl Drop for TcpRelay {
     }
 }
 
-/// Forwards the data of one direction of a connection, with the latency and bandwidth of `link`, until either end
-/// closes the connection.
+/// Copies data from the socket `from` to the socket `to`, until either side closes the connection. The data is delayed
+/// to emulate the latency and bandwidth in `link`.
 fn forward(
     mut from: TcpStream,
     mut to: TcpStream,

@@ -24,7 +24,8 @@ pub(crate) struct RelayedClusterConfig {
 }
 
 impl RelayedClusterConfig {
-    /// Returns options for three members with the default timeouts and without TLS.
+    /// Returns the configuration of a three-member cluster whose network links have the latency and bandwidth in
+    /// `link`. The members use the default timeouts and no TLS.
     pub(crate) fn with_link(link: NetworkLinkConfig) -> RelayedClusterConfig {
         RelayedClusterConfig {
             members: 3,
@@ -35,7 +36,8 @@ impl RelayedClusterConfig {
     }
 }
 
-/// Running cluster whose peer traffic passes through relays. Dropping it kills the members.
+/// Running test cluster whose members reach each other through TCP relays that emulate slow network links. Dropping it
+/// kills the members.
 pub(crate) struct RelayedCluster {
     /// Client address (`host:port`) of each member.
     addresses: Vec<String>,
@@ -45,7 +47,8 @@ pub(crate) struct RelayedCluster {
 }
 
 impl RelayedCluster {
-    /// Starts the members with `program`, without waiting for them to become ready.
+    /// Starts the members without waiting for them to become ready. `program` returns the command that runs the server
+    /// binary.
     pub(crate) fn start(program: fn() -> Command, setup: RelayedClusterConfig) -> RelayedCluster {
         let directory = TempDir::new().unwrap();
         let scheme = if setup.peer_tls { "https" } else { "http" };
@@ -95,8 +98,8 @@ impl RelayedCluster {
         GrpcTestClient::from_channel(self.channel(member))
     }
 
-    /// Opens a channel without keepalive pings, because etcd disconnects a client that keeps pinging during a long
-    /// call.
+    /// Opens a gRPC channel to the member with index `member`. The channel sends no keepalive pings, because etcd
+    /// disconnects a client that keeps pinging during a long call.
     pub(crate) fn channel(&self, member: usize) -> Channel {
         let options = ChannelOptions {
             keepalive: None,
@@ -105,8 +108,8 @@ impl RelayedCluster {
         Channel::new(&self.addresses[member], options)
     }
 
-    /// Waits until every member serves a linearizable read, and returns the leader's index. Returns `None` after
-    /// [`WAIT_TIMEOUT`].
+    /// Waits until every member can serve a linearizable read, and returns the leader's position in the list of
+    /// members. Returns `None` if that does not happen within [`WAIT_TIMEOUT`].
     pub(crate) async fn wait_for_leader(&self) -> Option<usize> {
         let start = Instant::now();
         while start.elapsed() < WAIT_TIMEOUT {

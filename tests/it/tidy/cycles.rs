@@ -9,18 +9,18 @@
 use super::{SourceFile, assert_none, sources};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Segments of a Rust path. The path of a module starts at the crate root.
+/// A Rust path, split at each `::`. If the path names a module, its segments start at the crate root.
 type RustPath = Vec<String>;
 
 struct ParsedFile {
     path: String,
-    /// Paths that the file uses, excluding re-exports.
+    /// Rust paths, such as `crate::a::B`, that the source file refers to. Paths in re-exports are not included.
     used_paths: BTreeSet<RustPath>,
-    /// Full path of each name that the file imports.
+    /// Maps each name that the source file imports with `use` to the full Rust path of that name.
     imports: BTreeMap<String, RustPath>,
 }
 
-/// Source files of one crate, by module path.
+/// The parsed source files of one crate. The map key is the module path of each file.
 struct ModuleTree(BTreeMap<RustPath, ParsedFile>);
 
 impl ModuleTree {
@@ -42,7 +42,8 @@ impl ModuleTree {
         ModuleTree(files.collect())
     }
 
-    /// Returns the module that defines `path` as used in `module`, or `None` if the path belongs to another crate.
+    /// Resolves the Rust path `path`, which appears in the code of `module`. Returns the module that defines the item
+    /// which the path names. Returns `None` if the item belongs to another crate.
     fn resolve(&self, module: &[String], path: &[String]) -> Option<RustPath> {
         let mut at = match path.first()?.as_str() {
             "crate" => RustPath::new(),
@@ -69,7 +70,7 @@ impl ModuleTree {
         self.0.contains_key(&child).then_some(child)
     }
 
-    /// Returns the modules that each module depends on.
+    /// Returns a map from each module to the set of modules that it depends on.
     fn dependencies(&self) -> BTreeMap<RustPath, BTreeSet<RustPath>> {
         let dependencies_of = |(module, file): (&RustPath, &ParsedFile)| {
             let targets = file
@@ -82,7 +83,8 @@ impl ModuleTree {
         self.0.iter().map(dependencies_of).collect()
     }
 
-    /// Returns the dependency edges, as (from, to) file paths, that are part of a cycle.
+    /// Returns each dependency between two source files that is part of a dependency cycle. In each pair of file paths,
+    /// the first file depends on the second.
     fn file_cycles(&self) -> Vec<(&str, &str)> {
         let edges = edges_in_cycles(&self.dependencies()).into_iter();
         edges
@@ -90,8 +92,8 @@ impl ModuleTree {
             .collect()
     }
 
-    /// Returns the dependency edges between sibling files and folders that are part of a cycle. A folder has the
-    /// dependencies of all its files.
+    /// Returns each dependency that is part of a cycle among the files and folders inside one parent folder. A folder
+    /// is treated as a single node, which depends on everything that any of its files depends on.
     fn folder_cycles(&self) -> Vec<(String, String)> {
         let graph = self.dependencies();
         let folders = self.0.keys().flat_map(|module| {
@@ -203,7 +205,8 @@ fn expand_use_tree(tree: &str) -> Vec<RustPath> {
         .collect()
 }
 
-/// Returns the paths in code outside `use` statements, except those in `pub(in …)`.
+/// Returns the Rust paths that `code` writes out inline, such as `crate::a::f` in a call. Paths in `use` statements and
+/// in `pub(in …)` are not included.
 fn inline_paths(code: &str) -> Vec<RustPath> {
     let code = code.replace("pub(in crate::", "pub(");
     let words = code.split(|c: char| !c.is_alphanumeric() && !"_:".contains(c));
@@ -243,7 +246,7 @@ fn folders_have_no_dependency_cycles() {
     assert_none("folders form a dependency cycle", found);
 }
 
-/// Tests the cycle detection itself, on a synthetic crate of four files.
+/// Tests the code that detects dependency cycles, by running it on a made-up crate of four files.
 #[test]
 fn file_dependency_cycle_is_detected_through_every_kind_of_rust_path() {
     let check = |one: &str, other: &str, expected: bool| {
@@ -288,7 +291,7 @@ fn file_dependency_cycle_is_detected_through_every_kind_of_rust_path() {
     check("use super::Own;", "", false);
 }
 
-/// Folders can form a cycle even if no files do.
+/// Two folders can depend on each other even if there is no cycle between individual files.
 #[test]
 fn folder_dependency_cycle_is_detected_at_any_depth() {
     let check = |uses: &[(&str, &str)], expected: &[(&str, &str)]| {

@@ -4,8 +4,10 @@ use super::{SourceFile, assert_none, sources};
 use std::fs;
 use std::path::Path;
 
-/// Table of allowed dependencies, with rows of `(module, sibling modules that it may use)`. A row may list only modules
-/// from earlier rows. A module that has no row must not be used by any module that has one.
+/// Table of allowed dependencies between modules. Each row holds a module and the sibling modules that it may use.
+///
+/// A row may allow only modules whose own rows come earlier in the table. Modules in the table must not use any module
+/// that is missing from the table.
 type LayerTable = [(&'static str, &'static [&'static str])];
 
 const JUDGE: &LayerTable = &[
@@ -84,8 +86,8 @@ const JUDGE: &LayerTable = &[
     ("marks", &["clocks", "record", "model", "text"]),
 ];
 
-/// Allowed dependencies between the server's modules. A module may use the modules to its right in the diagram in
-/// ARCHITECTURE.md.
+/// Allowed dependencies between the server's modules. They follow the diagram in ARCHITECTURE.md, in which each module
+/// may use the modules drawn to its right.
 const SERVER: &LayerTable = &[
     ("planted", &[]),
     ("bolt", &[]),
@@ -150,7 +152,8 @@ const SERVER: &LayerTable = &[
     ),
 ];
 
-/// Allowed dependencies between the modules of `sim/clients`, the crate that the simulator and `gatehouse-live` share.
+/// Allowed dependencies between the modules of the crate in `sim/clients`. Both the simulator and the `gatehouse-live`
+/// program use that crate.
 const CLIENTS: &LayerTable = &[
     ("rng", &[]),
     ("plan", &[]),
@@ -162,8 +165,8 @@ const CLIENTS: &LayerTable = &[
     ("fuzz", &["rng", "plan"]),
 ];
 
-/// Allowed dependencies between the simulator's modules. `cli` belongs to the binary, and uses the other modules
-/// through the crate `gatehouse_sim`.
+/// Allowed dependencies between the simulator's modules. The `cli` module is part of the simulator's binary, so it
+/// reaches the other modules through the library crate `gatehouse_sim`.
 const SIMULATOR: &LayerTable = &[
     ("run", &[]),
     ("shrink", &["run"]),
@@ -171,7 +174,7 @@ const SIMULATOR: &LayerTable = &[
     ("cli", &[]),
 ];
 
-/// Whether `path`, relative to the crate's source folder, belongs to `module`.
+/// Whether the source file `path` belongs to `module`. `path` is relative to the crate's source folder.
 fn is_in_module(module: &str, path: &str) -> bool {
     path == format!("{module}.rs") || path.starts_with(&format!("{module}/"))
 }

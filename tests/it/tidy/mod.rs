@@ -44,8 +44,9 @@ fn sources(folders: &[&str]) -> Vec<SourceFile> {
     found
 }
 
-/// Returns the lines of code in `folders` that contain one of `words`. Comments are skipped, as are this file and any
-/// file whose path starts with an element of `except`.
+/// Searches the source files in `folders`, and returns each line of code that contains one of `words`. Comments are not
+/// searched. The search also skips this test file, and every file whose path starts with one of the prefixes in
+/// `except`.
 fn offenders(folders: &[&str], words: &[&str], except: &[&str]) -> Vec<String> {
     let mut lines = Vec::new();
     for source in sources(folders) {
@@ -131,8 +132,8 @@ fn checker_does_not_depend_on_server_or_simulator() {
     }
 }
 
-/// `docs/behaviours.md` names the tests that cover each documented behaviour. This test verifies that all of them
-/// exist, as the document promises.
+/// For each behaviour that it describes, `docs/behaviours.md` names the tests that cover the behaviour. This test
+/// verifies that every test named there exists.
 #[test]
 fn every_test_named_in_behaviours_document_exists() {
     let document = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/behaviours.md");

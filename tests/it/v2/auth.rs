@@ -46,7 +46,8 @@ fn v2_user_update_without_changes_turns_null_roles_into_empty_list() {
     assert_eq!(status, 400, "{response}");
 }
 
-/// Each list in a request can be missing, `null` or empty, and clients distinguish these cases.
+/// A list field in a v2 auth request can be missing, `null` or `[]`. Clients can tell these cases apart in the
+/// response, so the server must preserve the difference between `null` and `[]`.
 #[test]
 fn v2_null_and_empty_json_lists_are_returned_as_sent() {
     let servers = V2ServerPair::start();
@@ -453,7 +454,7 @@ fn user_list_omits_roles_that_do_not_exist() {
     assert_eq!(servers.send("GET /v2/auth/users/u", "").0, 404);
 }
 
-/// Follows the steps of etcd's own end-to-end tests.
+/// Runs the same `etcdctl` commands as etcd's own end-to-end tests of v2 auth.
 #[test]
 fn etcdctl_v2_manages_users_and_roles() {
     let servers = V2ServerPair::start();

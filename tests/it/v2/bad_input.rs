@@ -49,7 +49,8 @@ fn invalid_input_returns_400_and_member_keeps_serving() {
     );
 }
 
-/// A malformed form or `Content-Type` header must not write anything, in particular not an empty value.
+/// A request with a malformed form body or a malformed `Content-Type` header must not write anything. In particular, it
+/// must not set the key to an empty value.
 #[test]
 fn v2_request_with_malformed_form_or_content_type_writes_nothing() {
     let servers = V2ServerPair::start();
@@ -125,7 +126,8 @@ fn non_canonical_path_redirects_to_canonical_path() {
     }
 }
 
-/// A key name may contain bytes that are not UTF-8, such as Latin-1 letters. JSON cannot represent them exactly.
+/// The name of a v2 key may contain bytes that are not valid UTF-8, such as Latin-1 letters. A JSON response shows such
+/// a byte as the replacement character U+FFFD.
 #[test]
 fn key_name_may_be_invalid_utf8() {
     let servers = V2ServerPair::start();

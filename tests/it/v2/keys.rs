@@ -72,7 +72,7 @@ fn v2_boolean_options_accept_the_same_spellings_as_go_parse_bool() {
     }
 }
 
-/// The server validates every option of a request, even one that the method does not use.
+/// The server validates every option of a v2 request, even an option that has no effect for the request's HTTP method.
 #[test]
 fn v2_write_options_are_validated_even_on_get_head_and_delete_requests() {
     let servers = V2ServerPair::start();

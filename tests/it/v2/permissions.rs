@@ -6,8 +6,8 @@ use crate::harness::GatehouseCluster;
 use crate::http::client::{curl, http_request};
 use std::path::Path;
 
-/// Sends each request in `rows` to both Gatehouse and etcd, and asserts its HTTP status. A row is (credentials,
-/// request, expected status).
+/// Sends each request in `rows` to both Gatehouse and etcd, and asserts the HTTP status of the response. Each element
+/// of `rows` holds the credentials, the request line and the expected status.
 fn assert_statuses(servers: &V2ServerPair, rows: &[(&str, &str, u16)]) {
     for (credentials, request_line, expected) in rows {
         let (status, response) = servers.send_as(credentials, request_line, "");
@@ -18,8 +18,8 @@ fn assert_statuses(servers: &V2ServerPair, rows: &[(&str, &str, u16)]) {
     }
 }
 
-/// Replaces the `guest` role, which allows everything by default, with one that may only read the keys that match the
-/// patterns in `read`.
+/// Restricts the v2 `guest` role, which by default allows everything. Afterwards the role allows only reading the keys
+/// that match the patterns in `read`.
 fn restrict_guests(servers: &V2ServerPair, read: &[&str]) {
     servers.send_ok_as("root:pw", "DELETE /v2/auth/roles/guest", "");
     let role = serde_json::json!({
@@ -74,7 +74,8 @@ fn v2_recursive_request_requires_permission_with_wildcard_pattern() {
     );
 }
 
-/// Covers the request that `etcdctl ls /app/` sends, and other requests about a directory's contents.
+/// Permission for the pattern `/app/*` allows requests for the directory `/app/`, such as the one that `etcdctl ls
+/// /app/` sends. It does not allow requests for `/app` without the trailing slash.
 #[test]
 fn v2_wildcard_permission_covers_its_directory_if_path_has_trailing_slash() {
     let servers = V2ServerPair::start();
@@ -332,7 +333,8 @@ fn member_discovery_and_stats_endpoints_need_no_credentials() {
     }
 }
 
-/// Only the CN of the client's own certificate identifies a user, not that of an issuer in its chain.
+/// A v2 user is identified by the common name (CN) of the client's own certificate. The CN of an issuer in the
+/// certificate chain does not identify a user.
 #[test]
 fn client_certificate_cn_identifies_v2_user() {
     let certificate = format!("{TLS_DIR}/member.crt");

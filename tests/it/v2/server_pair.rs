@@ -19,7 +19,8 @@ struct V2Server {
     base_index: u64,
 }
 
-/// Gatehouse member and, if etcd is installed, an etcd member, whose v2 responses are compared.
+/// A Gatehouse server and an etcd server that receive the same v2 API requests, so that a test can compare their
+/// responses. If etcd is not installed, only the Gatehouse server runs.
 pub(super) struct V2ServerPair {
     servers: Vec<V2Server>,
     /// Server processes, which are killed on drop.
@@ -74,8 +75,9 @@ impl V2ServerPair {
         self.servers.iter().map(|server| server.address.as_str())
     }
 
-    /// Sends a form request to both servers, asserts equal responses, and returns the status and body. A body that is
-    /// not JSON is returned as a JSON string.
+    /// Sends an HTTP request with the URL-encoded body `form` to both Gatehouse and etcd, and asserts that their
+    /// responses are equal. Returns the status and body of the response. A response body that is not JSON is returned
+    /// as a JSON string.
     ///
     /// Placeholders in the request are replaced with each server's own v2 store index. For example, `#3` becomes the
     /// index of the third change made in this test.
@@ -83,8 +85,8 @@ impl V2ServerPair {
         self.send_with_headers(request_line, &[FORM], form)
     }
 
-    /// Sends a form request to both servers, and asserts that their responses are equal. `credentials` is
-    /// `user:password` for HTTP Basic authentication, or empty to send no credentials.
+    /// Sends an HTTP request with a URL-encoded body to both Gatehouse and etcd, and asserts that their responses are
+    /// equal. `credentials` is `user:password` for HTTP Basic authentication. If it is empty, no credentials are sent.
     pub(super) fn send_as(
         &self,
         credentials: &str,
@@ -138,8 +140,8 @@ impl V2ServerPair {
         (status, body)
     }
 
-    /// Sends a request to each server and returns the responses, Gatehouse first, without asserting that they are
-    /// equal.
+    /// Sends the same request to Gatehouse and to etcd, and returns their responses in that order. Does not assert that
+    /// the responses are equal.
     pub(super) fn send_without_comparing(
         &self,
         request_line: &str,
@@ -154,7 +156,7 @@ impl V2ServerPair {
         self.servers.iter().map(response).collect()
     }
 
-    /// Sends a request without credentials to both servers, and asserts that it succeeds.
+    /// Sends a request without credentials to both Gatehouse and etcd, and asserts that it succeeds.
     pub(super) fn send_ok(&self, request_line: &str, body: &str) {
         self.send_ok_as("", request_line, body);
     }
@@ -164,8 +166,10 @@ impl V2ServerPair {
         assert!(status < 300, "{request_line} {body}: {status} {response}");
     }
 
-    /// Creates the given users and `root`, all with the password `pw`, and enables auth. Each user is given as (name,
-    /// read patterns, write patterns) and gets a role of the same name.
+    /// Creates the v2 user `root` and the users in `users`, and then enables v2 auth. Every user has the password `pw`.
+    ///
+    /// Each element of `users` holds a name, the key patterns that the user may read, and the key patterns that the
+    /// user may write. These permissions are granted through a role with the same name as the user.
     pub(super) fn set_up_auth(&self, users: &[(&str, &[&str], &[&str])]) {
         for (name, read, write) in users {
             let kv = json!({ "read": read, "write": write });
@@ -194,8 +198,11 @@ fn expand_indexes(text: &str, base: u64) -> String {
 }
 
 impl V2Server {
-    /// Returns the parts of a response that must match between servers: the status, the names of the relevant headers,
-    /// and the body. Store indexes in the body are made relative to the start of the test.
+    /// Returns the parts of a response that must be equal on Gatehouse and etcd: the status, the names of the relevant
+    /// headers, and the body.
+    ///
+    /// The two servers start a test at different v2 store indexes. Each index in the body is therefore rewritten
+    /// relative to the index that this server had at the start of the test.
     fn normalise(&self, response: &HttpResponse) -> (u16, Vec<String>, Value) {
         let known = ["x-etcd-", "x-raft-", "content-type", "allow", "location"];
         let names = response.headers.iter().map(|line| line.to_lowercase());
@@ -235,8 +242,9 @@ impl V2Server {
         }
     }
 
-    /// Replaces the v2 store indexes in `text` with `#N` placeholders, which count from the start of the test. Such
-    /// indexes occur in generated key names and in the error text of a failed compare-and-swap.
+    /// Replaces each v2 store index in `text` with a placeholder `#N`, where N is the distance from the store's index
+    /// at the start of the test. Store indexes occur in the key names that the server generates, and in the error text
+    /// of a failed compare-and-swap.
     fn rebase_text(&self, text: &str) -> String {
         let mut parts = Vec::new();
         for part in text.split_inclusive(['/', ' ', ']', '[']) {

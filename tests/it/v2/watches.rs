@@ -7,8 +7,9 @@ use serde_json::{Value, json};
 use std::thread;
 use std::time::Duration;
 
-/// Starts the v2 watch `what` (a key path with its query) on both servers, and sends the requests in `meanwhile` while
-/// the watch is waiting. Returns the watch's event, which must be the same on both servers.
+/// Starts a v2 watch on both Gatehouse and etcd. `what` is the key path with its query string, for example
+/// `d/a?wait=true`. While the watch is waiting, sends the requests in `meanwhile`. Returns the event that the watch
+/// receives, which must be the same on both servers.
 fn watch_during(servers: &V2ServerPair, what: &str, meanwhile: &[(&str, &str)]) -> Value {
     let what = format!("GET /v2/keys/{what}");
     thread::scope(|scope| {

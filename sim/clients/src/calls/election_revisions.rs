@@ -5,18 +5,20 @@ use gatehouse_judge::text::Text;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-/// Create revision that Proclaim and Resign send if the client has not won the election. It is the revision of an empty
-/// store, so it matches no leader key.
+/// Placeholder for the create revision of the leader key. A client sends it in Proclaim and Resign requests if the
+/// client has not won the election. The value is the revision of an empty store, so it matches no leader key.
 const NEVER_ELECTED: i64 = 1;
 
-/// The create revision of the leader key from each successful Campaign, keyed by election name and lease ID. Proclaim
-/// and Resign requests must include this revision.
+/// The create revisions of the leader keys that a client got from its successful Campaign calls. The map is keyed by
+/// election name and lease ID. The client needs the revision later, because Proclaim and Resign requests must include
+/// it.
 #[derive(Default)]
 pub(super) struct ElectionRevisions(BTreeMap<(Text, i64), i64>);
 
 impl ElectionRevisions {
-    /// Fills in the leader key's revision in a Proclaim or Resign, because a plan cannot know the revision in advance.
-    /// Returns other operations unchanged.
+    /// If `op` is a Proclaim or Resign call, fills in the create revision of the leader key from the client's earlier
+    /// Campaign. A plan cannot contain that revision, because it is not known in advance. Any other operation is
+    /// returned unchanged.
     pub(super) fn fill_in_revision<'o>(&self, op: &'o Op) -> Cow<'o, Op> {
         let mut op = Cow::Borrowed(op);
         if let Op::Proclaim { elected: 0, .. } | Op::Resign { elected: 0, .. } = &*op
@@ -38,7 +40,8 @@ impl ElectionRevisions {
         op
     }
 
-    /// Stores the leader key's revision if `op` is a Campaign.
+    /// If `op` is a Campaign call, stores the create revision of the leader key that `reply` holds. Does nothing for
+    /// any other call.
     pub(super) fn record_campaign(&mut self, op: &Op, reply: &Reply) {
         if let (Op::Campaign { name, lease, .. }, Some(leader)) = (op, reply.kvs.first()) {
             self.0

@@ -10,7 +10,8 @@ use tonic::body::Body;
 use tower::Service as _;
 
 impl CallContext<'_> {
-    /// Sends a request within the call's timeout. A response body that is not JSON becomes `null`.
+    /// Sends an HTTP request, and waits for the response for at most the call's timeout. Returns the response's status
+    /// code and JSON body. If the body is not valid JSON, it is returned as `null`.
     pub(super) async fn exchange(
         &self,
         request: Builder,

@@ -122,8 +122,9 @@ impl CallContext<'_> {
     }
 }
 
-/// Returns the reply to record for a long-running call. The reply has no header revision. That revision would be from
-/// the end of the call, whereas the caller's permissions were checked at an earlier one.
+/// Returns an empty reply, which is recorded in the history for a long-running call such as Defragment. The revision in
+/// the response header is left out on purpose. It is the revision at the end of the call, but the member checked the
+/// caller's permissions at an earlier revision.
 fn reply_without_header() -> Reply {
     Reply::default()
 }

@@ -88,8 +88,8 @@ pub struct RecordingClient {
     certificate: Option<String>,
     channels: BTreeMap<u64, Channel>,
     election_revisions: ElectionRevisions,
-    /// Highest number of calls that this client has had in flight at once. The history records each concurrent call
-    /// under a separate client name.
+    /// Highest number of calls that this client has had in flight at once. The history records concurrent calls under
+    /// separate client names, so this is also the number of names that the client has used.
     max_concurrent_calls: u64,
 }
 
@@ -150,7 +150,7 @@ impl RecordingClient {
         self.record_end(number, call, result)
     }
 
-    /// Records the end of call `number`.
+    /// Records in the history that the call with this `number` has ended with `result`. Returns the finished call.
     fn record_end(&self, number: u64, call: CallParams<'_>, result: SendResult) -> CompletedCall {
         let (outcome, token) = match result {
             Ok((reply, token)) => (Outcome::Ok(Box::new(reply)), token),
@@ -287,12 +287,13 @@ struct CallContext<'c> {
     number: u64,
     token: Option<&'c ClientToken>,
     timeout: Duration,
-    /// Provides the actual passwords and raft IDs for the placeholders and member numbers in the plan.
+    /// The environment of the run. It maps the plan's password placeholders to actual passwords, and the plan's member
+    /// numbers to raft IDs.
     environment: &'c dyn ClientEnvironment,
 }
 
-/// Returns a `ClientToken` for the token `text` that call number `call` produced. For a JWT, also records the claims in the
-/// history.
+/// Returns a `ClientToken` for `text`, the auth token that call number `call` produced. If the token is a JWT, also
+/// records its claims in the history.
 fn record_token(
     call: u64,
     text: AsciiMetadataValue,
@@ -330,7 +331,8 @@ impl CallContext<'_> {
         request
     }
 
-    /// Waits for the response within the call's timeout, and returns its message.
+    /// Waits for the response to the gRPC `call`, and returns the response's protobuf message. Fails if the call's
+    /// timeout elapses first.
     async fn await_response<R>(
         &self,
         call: impl Future<Output = Result<tonic::Response<R>, Status>>,
@@ -339,14 +341,15 @@ impl CallContext<'_> {
     }
 }
 
-/// Extra time to wait after a call's deadline, so that the gRPC channel reports its own timeout first. Only the channel
-/// knows whether the request was sent.
+/// Extra time that the client waits after a call's deadline, so that the gRPC channel can report its own timeout first.
+/// The channel's error is more useful, because only the channel knows whether the request was sent.
 const DEADLINE_GRACE: Duration = Duration::from_millis(20);
 
 /// Awaits a whole gRPC call, including body and trailers, with a timeout.
 ///
-/// The platform's `with_deadline` cannot be used here. It takes an async closure, and the compiler cannot prove that
-/// closure to be `Send` when a spawned task passes borrowed arguments.
+/// This function exists because the helper `with_deadline` of the server's `platform` module cannot be used here. That
+/// helper takes an async closure. When a spawned task passes borrowed arguments, the compiler cannot prove that the
+/// closure is `Send`.
 async fn await_with_timeout<R>(
     timeout: Duration,
     call: impl Future<Output = Result<tonic::Response<R>, Status>>,

@@ -9,8 +9,8 @@ use std::time::Duration;
 use tonic::Status;
 
 impl CallContext<'_> {
-    /// Observes the election `name` for `for_ms` milliseconds, or until the stream ends. The reply lists the election's
-    /// leaders as they were reported.
+    /// Calls Observe of etcd's Election service for the election `name`. Listens for `for_ms` milliseconds, or until
+    /// the stream ends. The reply lists the election leaders that the stream reported.
     pub(super) async fn observe(&self, name: &Text, for_ms: u64) -> Result<Reply, Status> {
         let listening = Duration::from_millis(for_ms);
         let mut request = self.request(LeaderRequest { name: bytes(name) });

@@ -6,11 +6,12 @@ use gatehouse_judge::Refusal;
 use gatehouse_judge::record::Outcome;
 use tonic::{Code, Status};
 
-/// Prefix of etcd's own error messages. Errors from gRPC itself, such as a response too large to decode, lack the
-/// prefix and can occur after the call has taken effect.
+/// Prefix of the error messages that etcd itself produces. An error without this prefix comes from gRPC, for example
+/// because a response is too large to decode. A gRPC error can occur after the call has taken effect.
 const SERVER_PREFIX: &str = "etcdserver: ";
 
-/// The error with which the leader rejects a membership change, without proposing it, while members are unreachable.
+/// Error with which the leader rejects a membership change while some members are unreachable. The leader does not
+/// propose the change, so the call certainly had no effect.
 const UNHEALTHY: &str = "etcdserver: unhealthy cluster";
 
 /// Returns the outcome for an error: `Refused` if the call certainly had no effect, otherwise `Unknown`.

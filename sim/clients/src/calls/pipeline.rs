@@ -53,8 +53,9 @@ impl RecordingClient {
             .collect()
     }
 
-    /// Returns the client name under which the history records the `lane`-th concurrent call, counting from 1. On the
-    /// first use of a name, also records that the name uses this client's certificate.
+    /// Returns the client name under which the history records one of several concurrent calls. `lane` is the call's
+    /// position among those calls, counting from 1. For the client `a`, the names are `a`, `a#2`, `a#3` and so on. When
+    /// a name is first used, the method also records in the history that the name has this client's certificate.
     fn concurrent_call_client_name(&mut self, lane: u64) -> String {
         if lane == 1 {
             return self.name.clone();
@@ -74,8 +75,10 @@ impl RecordingClient {
         name
     }
 
-    /// Sends all keep-alives on one stream, then reads the responses. The calls must have consecutive numbers, because
-    /// the member identifies each keep-alive by the first call's number and its position in the stream.
+    /// Sends all keep-alive calls in `calls` on one stream, then reads the responses.
+    ///
+    /// The calls must have consecutive call numbers. The stream carries only the number of the first call. The member
+    /// derives the number of each later call from the call's position in the stream.
     async fn renew_on_one_stream(
         &self,
         channel: gatehouse::platform::Channel,

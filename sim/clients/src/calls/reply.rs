@@ -87,8 +87,8 @@ pub(super) fn txn(op: Option<&Op>, txn_response: pb::TxnResponse) -> Reply {
     }
 }
 
-/// Converts a LeaseTimeToLive response. Records the granted TTL, because the remaining TTL depends on the member's
-/// clock.
+/// Converts a LeaseTimeToLive response to the form that histories store. The result holds the TTL with which the lease
+/// was granted. It omits the remaining TTL, because that depends on the member's clock.
 pub(super) fn time_to_live(response: &pb::LeaseTimeToLiveResponse) -> Reply {
     let is_known = response.ttl >= 0;
     let ttl = if is_known {
@@ -103,7 +103,7 @@ pub(super) fn time_to_live(response: &pb::LeaseTimeToLiveResponse) -> Reply {
     }
 }
 
-/// Converts a watch event to a `Change`.
+/// Converts a protobuf watch event to a `Change`, the form in which histories store watch events.
 pub(super) fn change(event: &Event) -> Change {
     let kv = event.kv.clone().unwrap_or_default();
     let is_put = event.r#type() == EventType::Put;

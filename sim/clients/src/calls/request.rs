@@ -264,8 +264,8 @@ impl CallContext<'_> {
     }
 }
 
-/// Returns the error for an operation that this code path cannot send. The history records the call as rejected, which
-/// is correct because nothing was sent.
+/// Returns the error for an operation that the calling function does not know how to send. The history records such a
+/// call as rejected. That is correct, because a call that was never sent has no effect.
 pub(super) fn unsupported_op(op: &Op) -> Status {
     Status::unimplemented(format!(
         "cannot send \"{}\" through this API or transport",

@@ -106,7 +106,8 @@ impl CallContext<'_> {
     }
 }
 
-/// Converts a v2 response to a reply or an error. After a server error, it is unknown whether the request was executed.
+/// Converts a response of etcd's v2 API to a reply or an error. If the response reports a server error, the returned
+/// error leaves open whether the request was executed.
 fn parse_response(status: StatusCode, v2_request: &V2Ask, body: &Value) -> Result<Reply, Status> {
     let message =
         [&body["message"], &body["cause"]].map(|message| message.as_str().unwrap_or_default());

@@ -12,8 +12,8 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep_until, timeout};
 use tonic::{Code, Response, Status, Streaming};
 
-/// IDs of the optional duplicate watches, which are created on the same stream before and after the watch under test.
-/// Their events are ignored.
+/// Watch IDs of two optional duplicates of the watch under test. The duplicates use the same stream. The first is
+/// created before the watch under test, and the second after it. The client ignores the events of the duplicates.
 const DUPLICATE_WATCH_IDS: [i64; 2] = [7, 8];
 
 /// Watch ID of responses that apply to all watches on a stream, such as the response to a progress request.
@@ -180,7 +180,8 @@ async fn collect_events(
     }
 }
 
-/// Parses a watch's cancel reason, which is a gRPC status in Go's string format.
+/// Parses the reason that the server gives for cancelling a watch. The reason is a gRPC status as Go formats it: `rpc
+/// error: code = CODE desc = MESSAGE`.
 fn parse_cancel_reason(reason: &str) -> Status {
     let formatted = reason.strip_prefix("rpc error: code = ");
     let Some((name, message)) = formatted.and_then(|rest| rest.split_once(" desc = ")) else {

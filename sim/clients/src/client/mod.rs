@@ -23,8 +23,8 @@ use tokio::time::sleep;
 /// Maximum number of attempts that a retrying client makes for one step.
 const ATTEMPTS_MAX: u32 = 20;
 
-/// Backoff between two attempts at a step. It is short compared with an election, so that measured periods of
-/// unavailability reflect the cluster and not the client's backoff.
+/// Pause between two attempts at a step. The pause is much shorter than a leader election. A measured period of
+/// unavailability is therefore caused by the cluster, not by the client's pauses.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
 /// A client's login session: the current token, and the login request with which to get a new token.
@@ -32,12 +32,12 @@ const RETRY_PAUSE: Duration = Duration::from_millis(50);
 struct LoginSession {
     token: Option<ClientToken>,
     login: Option<Op>,
-    /// The member to which the login step was explicitly directed, if any. Later logins use it too, because not every
-    /// member can sign JWTs.
+    /// The member that the session's login step named in its `member` field, if any. If the cluster uses JWTs, the
+    /// client sends its automatic re-logins to the same member, because not every member can sign JWTs.
     login_member: Option<MemberSelector>,
-    /// Whether the client has given up logging in again for this session. It is set when a step runs out of attempts
-    /// because every new token was rejected. That happens when the clocks of the member that signs a JWT and the member
-    /// that verifies it differ by more than the token TTL.
+    /// Whether the client has stopped logging in again after a rejected token. The flag is set when a step uses up all
+    /// its attempts because every new token was rejected. That can happen with JWTs, if the clock of the signing member
+    /// and the clock of the verifying member differ by more than the token TTL.
     relogin_is_futile: bool,
 }
 
@@ -50,12 +50,13 @@ struct ClientRunner {
     turn: usize,
     rng: Rng,
     sessions: BTreeMap<String, LoginSession>,
-    /// Start revision for the client's next watch, if that watch resumes where the previous one ended.
+    /// Revision at which the client's next watch starts, if the step of that watch sets `resume`. It follows the last
+    /// revision that the previous watch received.
     resume_at: Option<i64>,
 }
 
-/// Runs all steps of the client `plan.clients[planned]`. `name` is the client's name in the history. `number` starts at
-/// 1 and selects the client's random number generator.
+/// Runs all steps of one client. `planned` is the client's index in `plan.clients`. `name` is the client's name in the
+/// history. `number` selects the client's random number generator; clients are numbered from 1.
 pub async fn run(
     environment: Arc<dyn ClientEnvironment>,
     planned: usize,
@@ -132,7 +133,8 @@ impl ClientRunner {
         labels.returned(when.label.as_ref(), completed.token);
     }
 
-    /// Makes the step's call, and retries it if the client has `retry` set.
+    /// Makes the call that `step` describes, and retries the call if the client has `retry` set. `borrowed` is a token
+    /// from another step's login, to be sent instead of the client's own token.
     async fn perform(&mut self, step: &PlanStep, borrowed: Option<ClientToken>) -> CompletedCall {
         let name = step.when.session.as_deref().unwrap_or(DEFAULT_SESSION);
         let own_session = borrowed.is_none() && !step.when.anonymous;
@@ -178,8 +180,10 @@ impl ClientRunner {
         completed
     }
 
-    /// Makes one attempt at the step: a single call, or `in_flight` concurrent calls. Of concurrent calls, returns the
-    /// first one with an unexpected outcome, or the last one if there is none.
+    /// Makes one attempt at the step, without retrying, and returns the finished call.
+    ///
+    /// A step that sets `in_flight` sends several calls concurrently. In that case, returns the first call whose
+    /// outcome differs from the step's expectation. If every outcome is as expected, returns the last call.
     async fn attempt(&mut self, step: &PlanStep, borrowed: Option<&ClientToken>) -> CompletedCall {
         let when = &step.when;
         let members = when.member.as_ref().unwrap_or(&self.members);
@@ -247,8 +251,8 @@ fn is_permanent_rejection(outcome: &Outcome) -> bool {
     matches!(outcome, Outcome::Refused { code, .. } if code != "Unavailable")
 }
 
-/// Returns a step that sends `login` to get a new token for `step`. It has the same session, member and timeout as
-/// `step`.
+/// Returns a step that sends the operation `login`, to get a new token for `step`. The new step copies the `session`,
+/// `member` and `timeout_ms` fields of `step`.
 fn relogin_step(step: &PlanStep, login: Op) -> PlanStep {
     let mut relogin = PlanStep::plain(login);
     relogin.when.session.clone_from(&step.when.session);
@@ -266,8 +270,8 @@ pub enum SetupFailure {
     Stuck(String),
 }
 
-/// Timeout of the whole set-up. No fault is injected during the set-up, so a healthy cluster needs only one election
-/// and a few round trips.
+/// Timeout for all set-up steps of a plan together. No fault is injected during the set-up, so a healthy cluster needs
+/// only one leader election and a few round trips.
 const SETUP_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Runs the plan's set-up steps in order, retrying each until it succeeds.

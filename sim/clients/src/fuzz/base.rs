@@ -6,8 +6,9 @@ use crate::plan::{
 };
 use crate::rng::{Rng, RngPurpose};
 
-/// A part of a generated plan that has its own RNG. The discriminants must not change, because they determine which
-/// plan a seed produces.
+/// A part of a generated test plan, such as its clients or its faults. Each part has its own random number generator,
+/// which is seeded with the part's discriminant. The discriminants must not change, because the same seed would then
+/// produce a different plan.
 #[derive(Clone, Copy)]
 pub(super) enum PlanPart {
     Config = 1,

@@ -2,7 +2,7 @@
 
 use crate::rng::Rng;
 
-/// Probability that `random_subset` keeps any one choice.
+/// Probability that `random_subset` keeps a choice. The decision is made separately for each choice.
 const KEEP_PROBABILITY: f64 = 0.6;
 
 /// A non-empty list of choices with weights.
@@ -22,7 +22,7 @@ impl<T: Copy> WeightedChoices<T> {
         WeightedChoices(kept)
     }
 
-    /// Selects every choice in `all`, which must not be empty.
+    /// Creates a list that contains every choice in `all`. `all` must not be empty.
     pub(super) fn all_of(all: &[(u64, T)]) -> WeightedChoices<T> {
         assert!(!all.is_empty(), "there must be at least one choice");
         WeightedChoices(all.to_vec())

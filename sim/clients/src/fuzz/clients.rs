@@ -13,24 +13,24 @@ use crate::rng::Rng;
 use gatehouse_judge::record::Op;
 use gatehouse_judge::text::Text;
 
-/// Possible upper bounds on the pause between a client's calls, in milliseconds. They range from a busy client to a
-/// mostly idle one.
+/// Upper bounds on the pause between a client's calls, in milliseconds. One bound is picked at random. The lowest bound
+/// makes a client busy, and the highest makes it mostly idle.
 const PAUSES_MS: [u64; 3] = [50, 400, 1_500];
 
 /// The behaviour of a client that is not an admin.
 #[derive(Clone, Copy, Debug)]
 enum ClientBehaviour {
-    /// Logs in once and keeps the token.
+    /// The client logs in once and uses that token for all its calls.
     LogsInOnce,
-    /// Logs in again every few calls.
+    /// The client logs in again every few calls.
     LogsInOften,
-    /// Uses the token from a login by the user `alice`.
+    /// The client does not log in. It uses the token from another client's login as the user `alice`.
     BorrowsToken,
-    /// Sends no token.
+    /// The client does not log in, and sends no token.
     Anonymous,
-    /// Makes all of its gets serializable.
+    /// The client makes all of its gets serializable.
     SerializableReads,
-    /// Writes as a user who starts without permissions.
+    /// The client sends puts as a user who has no permissions at the start.
     Unauthorised,
 }
 
@@ -88,8 +88,8 @@ pub(super) fn clients(
     clients
 }
 
-/// Returns the minimum activity without which a run proves nothing: one allowed call and, if auth starts enabled, one
-/// successful login.
+/// Returns the minimum activity that a run must show for its result to be meaningful. At least one call must be
+/// allowed. If the set-up enables auth, at least one login must also succeed.
 pub(super) fn expect(initial_state: &InitialState) -> RunExpectations {
     RunExpectations {
         logins_ok: u64::from(initial_state.auth_on),

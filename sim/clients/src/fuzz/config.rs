@@ -45,12 +45,12 @@ pub(super) fn cluster(profile: FuzzProfile, rng: &mut Rng) -> ClusterSpec {
     }
 }
 
-/// Fraction of the seeds whose plans enable corruption checks. This applies only to the `default` and `disk` fuzzing
-/// profiles.
+/// Probability that a generated plan enables corruption checks. Only the `default` and `disk` fuzzing profiles enable
+/// these checks at all.
 const CORRUPTION_CHECK_SHARE: f64 = 0.3;
 
-/// For some seeds, enables corruption checks, in which members compare their states. The checks must find no
-/// difference.
+/// In a random share of the plans, enables corruption checks, in which the members compare their states with each
+/// other. The checks must find no difference.
 pub(super) fn add_corruption_checks(
     profile: FuzzProfile,
     cluster: &mut ClusterSpec,
@@ -64,11 +64,12 @@ pub(super) fn add_corruption_checks(
     }
 }
 
-/// Fraction of the seeds with automatic compaction.
+/// Probability that a generated plan enables automatic compaction.
 const AUTO_COMPACTION_SHARE: f64 = 0.15;
 
-/// For some seeds, enables periodic compaction with a short retention time. Compaction by revision count is never
-/// enabled: its first compaction comes after five minutes, and no generated plan runs that long.
+/// In a random share of the plans, enables periodic compaction with a short retention time. The other mode of automatic
+/// compaction, which retains a number of revisions, is never enabled. That mode first compacts after five minutes, and
+/// no generated plan runs that long.
 pub(super) fn add_auto_compaction(cluster: &mut ClusterSpec, rng: &mut Rng) {
     if rng.chance(AUTO_COMPACTION_SHARE) {
         cluster.retention = Some(Retention::TimeMs(rng.between(100, 1_500)));
@@ -116,11 +117,11 @@ pub(super) fn network(rng: &mut Rng) -> NetworkSpec {
     }
 }
 
-/// Fraction of the seeds that produce a long plan, in which every client repeats its steps several times.
+/// Probability that a generated plan is made long, by letting every client repeat its steps several times.
 const LONG_PLAN_SHARE: f64 = 0.04;
 
-/// For some seeds, repeats every client's steps several times, so that each round runs on the state left by the
-/// previous one.
+/// In a random share of the plans, makes every client run its list of steps several times. Each repetition then starts
+/// from the cluster state that the previous repetition left.
 pub(super) fn repeat_steps(clients: &mut [ClientSpec], rng: &mut Rng) {
     if !rng.chance(LONG_PLAN_SHARE) {
         return;

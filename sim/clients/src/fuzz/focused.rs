@@ -13,7 +13,8 @@ use super::topics::{
 use crate::plan::{Plan, RandomRange};
 use crate::rng::Rng;
 
-/// The workload of a focused plan.
+/// The feature that the clients of a focused plan exercise, such as leases or watches. A focused plan is a short
+/// generated test plan with one workload.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum WorkloadTopic {
     Keys,
@@ -39,7 +40,8 @@ const TOPIC_WEIGHTS: [(u64, WorkloadTopic); 9] = [
     (1, WorkloadTopic::KeepAlives),
 ];
 
-/// Fraction of the focused plans that use JWTs, in the `default` fuzzing profile.
+/// Probability that a focused plan (a short generated test plan with one workload) uses JWTs instead of simple tokens.
+/// This value applies only to the `default` fuzzing profile.
 const JWT_SHARE: f64 = 0.3;
 
 /// Fills an empty plan with one random workload and one random fault scenario.

@@ -6,18 +6,20 @@ use crate::plan::{ClientSpec, Fault, FaultKind, FaultTime, MemberSelector, Plan}
 use crate::rng::Rng;
 use gatehouse_judge::record::Op;
 
-/// User name that stands for a client that does not log in.
+/// Special user name that tells the builder to add a client that does not log in.
 pub(super) const ANONYMOUS: &str = "anonymous";
 
-/// A focused plan (one workload, one fault scenario) under construction. Also holds the facts about the faults that the
-/// workload generator needs, such as which member will lag.
+/// Builder of a focused plan, which is a short generated test plan with one workload and one pattern of faults. The
+/// faults are added first. The builder remembers the facts about them that the workload needs, such as which member
+/// will lag.
 pub(super) struct FocusedPlanBuilder {
     pub(super) plan: Plan,
     /// Time for which the clients should run, in milliseconds.
     pub(super) duration_ms: u64,
     /// The member that the faults cause to lag, if any.
     pub(super) lagging_member: Option<u64>,
-    /// The member that restarts or joins the cluster. Set only if a client should poll that member while it starts.
+    /// The member that restarts or joins the cluster during the plan. The field is set only if the plan should get a
+    /// client that polls this member while the member starts.
     pub(super) starting_member: Option<u64>,
 }
 
@@ -45,7 +47,8 @@ impl FocusedPlanBuilder {
         )
     }
 
-    /// Chooses the member that a client calls, with a bias towards the lagging member.
+    /// Picks the member that a client will call. If the plan has a lagging member, that member is picked more often
+    /// than the others.
     pub(super) fn random_member(&self, rng: &mut Rng) -> MemberSelector {
         match (rng.between(1, 4), self.lagging_member) {
             (1, _) => ANY_MEMBER,

@@ -6,8 +6,8 @@ use crate::plan::PlanStep;
 use crate::rng::Rng;
 use gatehouse_judge::record::{Grant, GrantKind, Op};
 
-/// Keys that clients write. They are close together in key order, so that the bounds of key ranges fall on, between and
-/// next to them.
+/// Keys that the generated clients write. The keys are close together in key order. The bound of a key range therefore
+/// often falls on a key, between two keys, or directly next to a key.
 pub(super) const KEYS: [&str; 7] = ["a", "a0", "a1", "b", "b0", "c", "d"];
 
 /// Key ranges used in permissions and requests: single keys, adjacent ranges, nested ranges, open-ended ranges and the
@@ -39,7 +39,7 @@ pub(super) const USERS: [&str; 5] = ["alice", "bob", "carol", "boss", "dave"];
 /// The users that are not admins.
 pub(super) const ORDINARY_USERS: [&str; 4] = ["alice", "bob", "carol", "dave"];
 
-/// Lease IDs. There are few, so that clients often use the same lease.
+/// The lease IDs that generated calls use. There are only a few, so that different clients often use the same lease.
 pub(super) const LEASES: [i64; 3] = [1, 2, 3];
 
 /// Number of different passwords that one user can have.

@@ -7,8 +7,8 @@ use super::profile::FuzzProfile;
 use crate::plan::{ClusterSpec, Plan, PlanStep, RandomRange, RunExpectations, SimpleTokenConfig};
 use gatehouse_judge::record::Op;
 
-/// Factor by which the pauses between steps are shortened for a real cluster. A message on a real local network is
-/// about ten times as fast as a simulated one.
+/// Number by which the pauses between a plan's steps are divided when the plan runs on a real cluster. The pauses can
+/// be shorter, because a real local network delivers a message about ten times as fast as the simulated network.
 const PAUSE_DIVISOR: u64 = 10;
 
 /// Time limit of one plan, in milliseconds. It is many times the usual duration.
@@ -30,9 +30,10 @@ pub fn live_plan(seed: u64) -> Plan {
     plan
 }
 
-/// Adapts `plan` to a real cluster. Removes the settings that only simulated members accept, and the calls whose
-/// results the checker cannot predict from the clients' calls alone. Returns the number of steps that were removed or
-/// replaced.
+/// Adapts `plan` to a real cluster, and returns the number of steps that were removed or replaced.
+///
+/// Two things are removed. The first is every setting that only simulated members accept. The second is every call that
+/// the checker cannot verify from client requests and responses alone, such as a lease call.
 pub fn for_real_members(plan: &mut Plan) -> usize {
     plan.cluster = ClusterSpec {
         members: plan.cluster.members,
@@ -55,8 +56,11 @@ pub fn for_real_members(plan: &mut Plan) -> usize {
     omitted
 }
 
-/// Adapts `step` to a real cluster, and returns `(is_checkable, is_kept)`. A step whose result cannot be checked is
-/// dropped, unless it has a label. Other steps may wait for that label, so such a step is replaced by a plain read.
+/// Adapts `step` to a real cluster. Returns two flags: whether the checker can verify the step's result, and whether
+/// the step stays in the plan.
+///
+/// A step whose result cannot be verified is normally dropped. If such a step has a label, other steps may wait for it.
+/// The step then stays in the plan, and its operation is replaced by a plain read.
 fn adapt_step(step: &mut PlanStep) -> (bool, bool) {
     step.when.expect = None;
     (step.when.in_flight, step.when.json) = (None, false);
@@ -69,8 +73,8 @@ fn adapt_step(step: &mut PlanStep) -> (bool, bool) {
     (false, step.when.label.is_some())
 }
 
-/// Removes the lease from a put and turns a streamed read into a plain one. Returns whether the checker can then
-/// predict the result of `op` from the clients' calls alone.
+/// Simplifies `op` for a real cluster, and returns whether the checker can verify the simplified operation from client
+/// requests and responses alone. A put loses its lease, and a RangeStream read becomes a plain Range read.
 fn make_checkable(op: &mut Op) -> bool {
     match op {
         op if op.has_options() => false,

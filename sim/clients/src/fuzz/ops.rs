@@ -2,13 +2,13 @@
 
 use gatehouse_judge::record::{Grant, GrantKind, Op, WatchOptions};
 
-/// Returns the placeholder, such as `alice-1`, by which plans refer to one of `user`'s passwords. Number 1 is the
-/// initial password.
+/// Returns the placeholder by which plans refer to one of `user`'s passwords, such as `alice-1`. `number` selects the
+/// password. Password 1 is the one with which the user is created.
 pub(super) fn password(user: &str, number: u64) -> String {
     format!("{user}-{number}")
 }
 
-/// Returns a login with `user`'s initial password.
+/// Returns the operation that logs in as `user` with that user's initial password.
 pub(super) fn login_as(user: &str) -> Op {
     Op::Login {
         user: user.into(),
@@ -66,7 +66,7 @@ pub(super) fn plain_txn(ops: Vec<Op>) -> Op {
     }
 }
 
-/// Returns a watch on all keys that requests progress notifications.
+/// Returns a watch on all keys. The watch also requests progress notifications.
 pub(super) fn watch_with_progress(for_ms: u64) -> Op {
     Op::WatchWith {
         key: "\0".into(),

@@ -5,15 +5,17 @@ use gatehouse::planted::Bug;
 /// The mix of calls and faults from which plans are generated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum FuzzProfile {
-    /// All kinds of v3 calls and all faults.
+    /// Generates plans with all kinds of v3 calls and all kinds of faults.
     Default,
-    /// Auth changes that race with other calls, with few faults.
+    /// Generates plans in which changes to users, roles and permissions race with other calls. These plans have few
+    /// faults.
     Auth,
-    /// Crashes, disk faults, log truncation and snapshots.
+    /// Generates plans that test crashes, disk faults, log truncation and snapshots.
     Disk,
-    /// JWTs with clock drift and clock jumps, and few other faults.
+    /// Generates plans that test JWT authentication. Clock drift and clock jumps are frequent in these plans, and other
+    /// faults are few.
     Jwt,
-    /// etcd's v2 API, with few faults.
+    /// Generates plans that test etcd's v2 API. These plans have few faults.
     V2,
 }
 

@@ -42,7 +42,8 @@ pub(super) fn login_step(user: &str) -> PlanStep {
     PlanStep::plain(login_as(user))
 }
 
-/// Inserts `op` into the set-up ahead of the step that enables auth. Until that step, the set-up client needs no login.
+/// Inserts `op` into the set-up, just before the step that enables auth. Auth is still disabled at that point, so `op`
+/// can be sent without a login.
 pub(super) fn insert_before_auth_enable(setup: &mut Vec<PlanStep>, op: Op) {
     let is_last = |step: &PlanStep| step.op == Op::AuthEnable {};
     let at = setup.iter().position(is_last).unwrap_or(setup.len());
@@ -61,9 +62,9 @@ pub(super) fn new_client(name: &str, member: MemberSelector, steps: Vec<PlanStep
     }
 }
 
-/// Injects a delay of `ms` each time that the server reaches the delay window `name` (a named point in its code). The
-/// delay applies to `member`, or to all members if `member` is `None`. It replaces any delay already set for that
-/// window.
+/// Makes the server pause for `ms` milliseconds each time that it reaches the point in its code called `name`. The
+/// delay applies to `member`, or to all members if `member` is `None`. It is added to `windows`, the plan's list of
+/// delays, where it replaces any delay for the same point.
 pub(super) fn set_delay(
     windows: &mut Vec<DelayWindow>,
     name: &str,
@@ -79,7 +80,8 @@ pub(super) fn set_delay(
     });
 }
 
-/// Calls [`set_delay`], unless `windows` already has a delay for the point in the server called `name`.
+/// Injects a delay like [`set_delay`], unless a delay is already set. `name` identifies the point in the server's code
+/// at which to delay. `windows` holds the delays that the plan has so far.
 pub(super) fn set_delay_if_absent(
     windows: &mut Vec<DelayWindow>,
     name: &str,

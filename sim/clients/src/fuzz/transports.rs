@@ -3,8 +3,8 @@
 use crate::plan::ClientSpec;
 use crate::rng::Rng;
 
-/// Fraction of the plans that send some calls through the JSON gateway. The same fraction of plans, chosen
-/// independently, sends some calls concurrently.
+/// Probability that a generated plan sends some of its calls through the JSON gateway. The value is also used, in an
+/// independent decision, as the probability that a plan sends some of its calls concurrently.
 const SEED_SHARE: f64 = 0.15;
 
 pub(super) fn vary(clients: &mut [ClientSpec], rng: &mut Rng) {

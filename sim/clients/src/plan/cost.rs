@@ -5,18 +5,20 @@
 use super::{Plan, PlanStep};
 use gatehouse_judge::record::Op;
 
-/// Upper estimate of the bytes that a log entry and its raft messages need in addition to keys and values.
+/// Overhead of one log entry and its raft messages, in bytes, not counting the entry's keys and values. The estimate
+/// errs on the high side.
 const ENTRY_OVERHEAD_BYTES: u64 = 200;
 
-/// Number of database rows that a simulated member processes in one step of a compaction when it has no other load.
+/// Number of database rows that a simulated member processes in one step of a compaction, if the member has no other
+/// work.
 const COMPACTION_STEP_ROWS: u64 = 8;
 
 /// Queueing delay per round trip on a network with limited bandwidth, in milliseconds. Packets wait this long behind
 /// those of other connections.
 const QUEUEING_MS: u64 = 40;
 
-/// Minimum number of bits that a network link must be able to carry per heartbeat interval for the cluster to count as
-/// healthy.
+/// Minimum capacity of a network link between members, in bits per heartbeat interval. A cluster with slower links does
+/// not count as healthy.
 const BITS_PER_HEARTBEAT_MIN: u64 = 12_800;
 
 /// Highest mean round-trip time at which a network counts as local, in milliseconds.
@@ -84,13 +86,14 @@ impl Plan {
         Some(latency.low + latency.high).filter(|ms| *ms > LOCAL_ROUND_TRIP_MS)
     }
 
-    /// Returns the longest duration of a disk sync that the plan configures, in milliseconds, or 0 if the plan does not
-    /// set one.
+    /// Returns the upper end of the plan's range for the duration of a disk sync, in milliseconds. Returns 0 if the
+    /// plan does not set that range.
     pub fn sync_ms(&self) -> u64 {
         self.cluster.sync_ms.map_or(0, |span| span.high)
     }
 
-    /// Returns the members' request timeout, in milliseconds.
+    /// Returns the time after which a member gives up on a request, in milliseconds. It depends on the plan's election
+    /// timeout.
     pub fn request_timeout_ms(&self) -> u64 {
         5_000 + 2 * self.cluster.election_ms
     }
@@ -120,7 +123,7 @@ impl Plan {
     }
 
     /// Returns the shortest election timeout that is safe for the speed of the plan's network, disks and CPUs, in
-    /// milliseconds. It is five round trips plus two iterations of a member's event loop.
+    /// milliseconds. The result is the time of five network round trips plus two iterations of a member's event loop.
     pub fn suitable_election_ms(&self) -> u64 {
         // One iteration applies the work in flight, and runs a compaction step of twice that size.
         let rows = 3 * self.peak_work().rows + COMPACTION_STEP_ROWS;
@@ -156,7 +159,8 @@ impl Plan {
             && self.longest_call_ms() <= self.request_timeout_ms()
     }
 
-    /// Returns an estimate of the most bytes and database rows that the clients can have in flight at once.
+    /// Returns an estimate of the peak work, in bytes and database rows, that all clients together can have in flight
+    /// at one time.
     fn peak_work(&self) -> WorkEstimate {
         let clients = self.clients.iter().map(|client| {
             let steps = client.steps.iter().map(|step| WorkEstimate::of(&step.op));
@@ -166,8 +170,9 @@ impl Plan {
         clients.fold(WorkEstimate::default(), WorkEstimate::plus)
     }
 
-    /// Returns an upper bound on the duration of a call sent to a follower, in milliseconds. The call's data travels to
-    /// the leader and back, and the follower may have to apply the whole log before it responds.
+    /// Returns an upper bound on the duration of a call that is sent to a follower, in milliseconds. The bound covers
+    /// the transfer of the call's data to the leader and back. It also assumes that the follower must apply the whole
+    /// log before it responds.
     fn longest_call_ms(&self) -> u64 {
         2 * self.transfer_ms(self.peak_work())
             + self.apply_ms(self.total_work())
@@ -175,8 +180,9 @@ impl Plan {
     }
 }
 
-/// Returns whether the duration of `op` can be bounded. For that, [`WorkEstimate::of`] must not underestimate its work,
-/// and the call must wait for nothing but the cluster's processing.
+/// Returns whether an upper bound on the duration of `op` can be calculated. Two conditions must hold. First,
+/// [`WorkEstimate::of`] must not underestimate the work that `op` causes. Second, the call must wait only for the
+/// cluster to process it, unlike a Lock call, for example.
 fn has_known_cost(op: &Op) -> bool {
     match op {
         Op::Delete { range_end, .. } => range_end.is_empty(),

@@ -19,13 +19,13 @@ pub struct Fault {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct FaultTime {
-    /// Start of the fault, in milliseconds of virtual time. It counts from the start of the clients or, if `wait_for`
-    /// or `wait_for_start` is set, from that step.
+    /// Time at which the fault starts, in milliseconds of virtual time. By default, the time counts from the start of
+    /// the clients. If `wait_for` or `wait_for_start` names a step, the time counts from that step instead.
     pub at_ms: RandomRange,
-    /// Label of a step. If set, `at_ms` counts from the time at which that step returns.
+    /// Label of a step that triggers the fault. If set, `at_ms` counts from the time at which that step returns.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub wait_for: Option<String>,
-    /// Label of a step. If set, `at_ms` counts from the time at which that step is sent.
+    /// Label of a step that triggers the fault. If set, `at_ms` counts from the time at which that step is sent.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub wait_for_start: Option<String>,
     /// Duration of the fault, in milliseconds. If unset, the fault lasts until another fault undoes it, or until all
@@ -34,7 +34,7 @@ pub struct FaultTime {
     pub for_ms: Option<RandomRange>,
 }
 
-/// Field names of [`FaultTime`]. A test checks that the list is complete.
+/// Names of all fields of [`FaultTime`]. A test checks that this list is complete.
 const TIME_FIELDS: [&str; 4] = ["at_ms", "wait_for", "wait_for_start", "for_ms"];
 
 /// The kind of a fault, with its target and parameters.
@@ -50,7 +50,7 @@ pub enum FaultKind {
     Restart {
         /// The member to restart.
         member: MemberSelector,
-        /// Server version to install before the restart. A member is never downgraded.
+        /// Version of Gatehouse to install on the member before it restarts. A member is never downgraded.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         version: Option<String>,
     },
@@ -88,9 +88,9 @@ pub enum FaultKind {
         #[serde(default, skip_serializing_if = "LinkDirection::is_both")]
         direction: LinkDirection,
     },
-    /// Cuts a member, usually the leader, off from its peers. The member is reconnected `for_ms` after the peers have
-    /// elected a leader. Clients can still reach the member, so their proposals form an uncommitted log tail that must
-    /// later be truncated.
+    /// Cuts a member, usually the leader, off from its peers. The fault waits until the peers have elected a leader,
+    /// and reconnects the member `for_ms` after that. Clients can still reach the member in the meantime. Their writes
+    /// leave uncommitted entries at the end of the member's log, which the member must later truncate.
     CutPeers {
         /// The member to cut off.
         member: MemberSelector,
@@ -141,7 +141,7 @@ pub enum FaultKind {
     ClockJump {
         /// The member whose wall clock jumps.
         member: MemberSelector,
-        /// Offset from the true time, in milliseconds. A negative value sets the clock back.
+        /// Offset of the member's wall clock from the true time, in milliseconds. A negative value sets the clock back.
         ms: i64,
     },
     /// Cuts a member's power once it has performed a given number of disk operations, so that it can crash in the
@@ -149,7 +149,7 @@ pub enum FaultKind {
     PowerCut {
         /// The member that loses power.
         member: MemberSelector,
-        /// Number of reads, writes and syncs before the power is cut.
+        /// Number of disk operations (reads, writes and syncs) that the member performs before its power is cut.
         operations: RandomRange,
     },
     /// Corrupts bytes on a member's disk (bit rot). Unless `running` is set, the member's power is cut first, and it
@@ -164,9 +164,9 @@ pub enum FaultKind {
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         running: bool,
     },
-    /// Erases a member's disk. The member's power is cut first, and after `for_ms` it restarts with an empty disk and
-    /// its old identity. The member must detect that its peers already know it, and that it has therefore lost its
-    /// data.
+    /// Erases a member's disk. The member first loses power. After `for_ms`, it restarts with its old identity but an
+    /// empty disk. The member must then detect that it has lost its data. It can do so because its peers already know
+    /// its identity.
     DiskLoss {
         /// The member whose disk is erased.
         member: MemberSelector,
@@ -178,7 +178,8 @@ pub enum FaultKind {
         member: MemberSelector,
         /// The kind of operation that fails.
         operation: DiskOperation,
-        /// Number of operations that fail. By default, all operations of that kind fail until the fault ends.
+        /// Number of operations that fail, starting with the next one. By default, all operations of the selected kind
+        /// fail until the fault ends.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         next: Option<u64>,
     },
@@ -213,10 +214,12 @@ pub struct MessageFaultRates {
     /// Fraction of messages that never arrive.
     #[serde(default)]
     pub lost: f64,
-    /// Fraction of messages that arrive twice, among those that are not lost. The second copy is delayed.
+    /// Fraction of messages that arrive twice. The fraction applies only to the messages that are not lost. The second
+    /// copy of a message is delayed.
     #[serde(default)]
     pub twice: f64,
-    /// Fraction of messages that are delayed, among those that are neither lost nor duplicated.
+    /// Fraction of messages that are delayed. The fraction applies only to the messages that are neither lost nor
+    /// duplicated.
     #[serde(default)]
     pub late: f64,
     /// Length of the delay, in milliseconds.
@@ -252,7 +255,7 @@ pub enum LinkDirection {
     /// Both directions.
     #[default]
     Both,
-    /// Only the direction from group `a` to group `b`.
+    /// The fault affects only messages from group `a` to group `b`.
     OneWay,
 }
 

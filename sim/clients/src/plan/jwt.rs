@@ -16,7 +16,8 @@ pub(super) const METHODS: [&str; 12] = [
 pub struct JwtConfig {
     /// The signing method, as named in `--auth-token`.
     pub method: String,
-    /// Token lifetime from the login, in seconds on the signing member's wall clock.
+    /// Lifetime of a JWT, in seconds. It counts from the login, as measured on the wall clock of the member that signs
+    /// the JWT.
     pub ttl_s: u64,
     /// Members that have only the public key, and so can verify tokens but not issue them.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -58,8 +59,8 @@ pub struct ExternalJwt {
     pub user: String,
     /// Token lifetime, in seconds. 0 gives a token that has already expired.
     pub ttl_s: u64,
-    /// Offset to add to the cluster's auth revision before it is put in the token, to simulate an outdated or future
-    /// revision.
+    /// Offset that the client adds to the cluster's auth revision before it puts that revision in the JWT. A negative
+    /// offset gives an outdated revision, and a positive offset gives a future revision.
     #[serde(skip_serializing_if = "is_zero")]
     pub revision_off: i64,
     /// Whether to sign with a key that no member trusts.

@@ -46,8 +46,8 @@ pub struct Plan {
     /// The plan's purpose, shown in reports.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub why: String,
-    /// Seeds that `cargo test` and `gatehouse-sim run` use by default. A run with the first seed must expose every
-    /// planted bug listed in `shows`.
+    /// Seeds with which `cargo test` and `gatehouse-sim run` run this plan by default. With the first seed, the plan
+    /// must expose each planted bug that the field `shows` lists.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub seeds: Vec<u64>,
     /// A planted bug (a known bug that the simulator can switch on) to enable when the plan runs. Set in plans that
@@ -116,19 +116,19 @@ pub struct ClusterSpec {
     pub heartbeat_ms: u64,
     /// Election timeout, in milliseconds. Must be at least five heartbeats.
     pub election_ms: u64,
-    /// Duration of each disk sync on all members, in milliseconds. The default is 0.5 to 4.5.
+    /// Duration of each disk sync on all members, in milliseconds. By default, a sync takes 0.5 to 4.5 ms.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub sync_ms: Option<RandomRange>,
-    /// CPU time that a member needs for each database row that it writes, compacts or defragments, in microseconds.
-    /// Each member gets one random value from this range.
+    /// CPU time that a member needs to write, compact or defragment one database row, in microseconds. For each member,
+    /// one value is picked at random from this range.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub row_us: Option<RandomRange>,
     /// Clock drift of each member in parts per million, in member order. A positive value makes the clock fast. Members
     /// that are not listed have no drift.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub drift_ppm: Vec<i64>,
-    /// Initial server version of each member, in member order. Spares and members that are not listed run the newest
-    /// version.
+    /// Version of Gatehouse that each member runs at the start, beginning with member 1. A member without an entry runs
+    /// the newest version, and so does every spare machine.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub versions: Vec<String>,
     /// Number of applied log entries after which a member truncates its raft log. A follower that needs truncated
@@ -138,12 +138,12 @@ pub struct ClusterSpec {
     /// Size of the parts into which a snapshot is split for transfer, in bytes.
     #[serde(skip_serializing_if = "is_default_snapshot_part")]
     pub snapshot_part_bytes: usize,
-    /// Interval of the corruption check, in which the leader compares the states of all members, in milliseconds. 0
-    /// disables the check.
+    /// Time between two corruption checks, in milliseconds. In a corruption check, the leader compares the states of
+    /// all members. A value of 0 disables the check.
     #[serde(skip_serializing_if = "is_zero")]
     pub compare_ms: u64,
-    /// Whether a starting member runs a corruption check, comparing its state with that of its peers, before it serves
-    /// clients.
+    /// Whether a member runs a corruption check when it starts. In that check, the member compares its state with the
+    /// state of its peers before it serves clients.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub compare_at_start: bool,
     /// Whether all connections use TLS. A client without a token is then authenticated by its certificate's CN.
@@ -202,8 +202,9 @@ impl Default for ClusterSpec {
 pub struct ExpectedBug {
     /// Name (slug) of the planted bug.
     pub bug: String,
-    /// Names of the clients that are expected to expose the bug. In a run with the plan's first seed, the first call
-    /// that the verdict names must come from one of these clients. If the list is empty, any client is accepted.
+    /// Names of the clients that are expected to expose the bug. The expectation applies to a run with the plan's first
+    /// seed. The verdict of that run lists the offending calls, and the first of them must come from one of these
+    /// clients. If this list is empty, the call may come from any client.
     pub by: Vec<String>,
 }
 
@@ -251,7 +252,8 @@ impl From<ExpectedBug> for ExpectedBugRepr {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct SimpleTokenConfig {
-    /// Token lifetime after its last use, in milliseconds on the member's own clock.
+    /// Time for which a token stays valid after its last use, in milliseconds. Each member measures this time on its
+    /// own clock.
     pub ttl_ms: u64,
     /// Maximum number of live tokens per user.
     pub per_user_max: u64,
@@ -281,8 +283,8 @@ impl Default for SimpleTokenConfig {
 pub struct NetworkSpec {
     /// One-way latency of a message, in milliseconds.
     pub latency_ms: RandomRange,
-    /// Fraction of messages that are lost, from 0 to 0.5. Within a connection, a lost message is delayed instead, as
-    /// with a TCP retransmission.
+    /// Fraction of network messages that are lost, from 0 to 0.5. On a connection, a lost message still arrives, but
+    /// late, as it would after a TCP retransmission.
     pub loss: f64,
     /// Bandwidth from each member to each other member, in kbit/s. The default is unlimited.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -299,16 +301,18 @@ impl Default for NetworkSpec {
     }
 }
 
-/// The user and KV key of the liveness check. After all faults have ended, this check logs in and writes on every
-/// member.
+/// Settings of the liveness check: the user that the check logs in as, and the key that it writes. The check runs after
+/// all faults have ended. It logs in and writes through every member, to verify that the cluster has recovered.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct LivenessCheck {
-    /// The user to log in as. Must have the role `root`, because the liveness check also calls HashKV on the members.
+    /// The user that the liveness check logs in as. The user must have the role `root`, because the check also calls
+    /// HashKV on the members.
     pub user: String,
-    /// The user's password at the end of the plan, as a placeholder such as `root-1`.
+    /// The password that the user has at the end of the plan. It is written as a placeholder such as `root-1`, not as
+    /// the actual password.
     pub password: String,
-    /// The key that the check writes.
+    /// The key that the liveness check writes.
     #[serde(default = "default_liveness_key")]
     pub key: String,
 }
@@ -324,18 +328,19 @@ fn default_liveness_key() -> String {
 pub struct ClientSpec {
     /// The client's name in histories and reports.
     pub name: String,
-    /// The CN of the client's certificate, if the cluster uses TLS. By default, the certificate names no user.
+    /// The common name (CN) in the client's TLS certificate. It is used only if the cluster uses TLS. By default, the
+    /// client has a certificate that names no user.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub certificate: Option<String>,
     /// The member or members to which the client sends its calls.
     #[serde(default)]
     pub member: MemberSelector,
-    /// Whether the client retries as etcd's documentation advises. Each retry is a separate call in the history. The
-    /// client retries:
+    /// Whether the client retries failed calls, as etcd's documentation advises. Each retry is a separate call in the
+    /// history. The client retries in these cases:
     ///
-    /// - reads and logins on another member, when a member is unavailable;
-    /// - any call that was certainly not executed;
-    /// - any call whose token was rejected, after logging in again.
+    /// - If a member is unavailable, the client retries a read or a login on another member.
+    /// - If a call was certainly not executed, the client sends it again.
+    /// - If the server rejects the token of a call, the client logs in again and then repeats the call.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub retry: bool,
     /// Number of identical clients to run, each with its own random number generator. The default is 1. The copies are
@@ -404,7 +409,8 @@ impl ClientSpec {
         }
     }
 
-    /// Returns whether the client, or one of its copies, runs under `name`.
+    /// Returns whether `name` is the name of this client. A client that sets `copies` runs as several instances, named
+    /// like `alice-1` and `alice-2`. In that case, returns whether `name` is the name of one of the instances.
     pub fn is_called(&self, name: &str) -> bool {
         match self.copies {
             None => self.name == name,
@@ -427,9 +433,9 @@ impl ClientSpec {
 pub enum MemberSelector {
     /// The member with this number.
     One(u64),
-    /// The listed members, round-robin.
+    /// Selects the listed members in turn (round-robin).
     Rotate(Vec<u64>),
-    /// The member that has a given raft role, such as leader, at the time of the call or fault.
+    /// Selects the member by its raft role at the time of the call or fault, for example the current leader.
     Named(MemberRole),
 }
 
@@ -449,22 +455,24 @@ pub enum MemberRole {
     Leader,
     /// Any member except the leader, chosen at random each time.
     Follower,
-    /// The highest-numbered member that is not the leader. This lets a fault and a client target the same follower.
+    /// The follower with the highest member number. This choice is not random, so a fault and a client can both use it
+    /// to target the same follower.
     LastFollower,
 }
 
-/// A delay that the simulator injects at a named point in the server's code, so that other events can happen in
-/// between. Like faults, delays are no longer injected once the clients have finished.
+/// A delay that the simulator injects at a named point in the server's code. The delay opens a window of time in which
+/// other events can happen before the server takes its next step. Like faults, delays are no longer injected once the
+/// clients have finished.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct DelayWindow {
-    /// Name of the point in the server at which to inject the delay, as returned by
-    /// `gatehouse::window::DelayWindow::name`.
+    /// Name of the point in the server's code at which to inject the delay. The valid names are those that
+    /// `gatehouse::window::DelayWindow::name` returns.
     pub name: String,
-    /// The only member on which to add the delay. The default is all members.
+    /// The member on which to inject the delay. By default, the delay is injected on all members.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub member: Option<u64>,
-    /// Length of the delay, in milliseconds.
+    /// Range from which the length of the delay is picked, in milliseconds.
     pub ms: RandomRange,
     /// Probability that the delay is injected each time that the server reaches the named point, from 0 to 1.
     #[serde(default = "always", skip_serializing_if = "is_always")]
@@ -484,10 +492,11 @@ fn is_always(chance: &f64) -> bool {
 }
 
 /// The minimum activity that a run must show, such as a number of successful logins. A run with less activity proves
-/// nothing, and its verdict is `undecided`.
+/// nothing, so its verdict is `undecided`.
 ///
-/// The field `max_gap_ms` is not such a minimum. It is an assertion specific to the scenario, which the flag
-/// `--general` disables.
+/// The field `max_gap_ms` is an exception, because it is an upper limit on how long a client waits. The simulator
+/// ignores that limit when it runs with the flag `--general`, which turns off the expectations that are specific to a
+/// scenario.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct RunExpectations {
@@ -497,19 +506,21 @@ pub struct RunExpectations {
     /// Minimum number of logins rejected for wrong credentials.
     #[serde(skip_serializing_if = "is_zero")]
     pub logins_refused: u64,
-    /// Minimum number of key-value calls that were allowed.
+    /// Minimum number of key-value calls that must succeed.
     #[serde(skip_serializing_if = "is_zero")]
     pub allowed: u64,
     /// Minimum number of calls rejected for lack of permission.
     #[serde(skip_serializing_if = "is_zero")]
     pub denied: u64,
-    /// Minimum number of times that the run must reach each named point: a delay window in the server, or a coverage
-    /// point (a rare situation that the simulator counts).
+    /// Minimum number of times that the run must reach certain points, keyed by the name of the point. A point is
+    /// either a delay window or a coverage point. A delay window is a place in the server's code where the simulator
+    /// can inject a delay. A coverage point is a rare situation that the simulator counts.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub marks: BTreeMap<String, u64>,
-    /// Maximum time that a client with `retry` may wait for a successful call, in milliseconds. The wait starts when
-    /// the client sends its first call after a success, and ends at the next success. The client's pause after a
-    /// success therefore does not count.
+    /// Maximum time that a client with `retry` may have to wait for a definite response, in milliseconds. A definite
+    /// response is a success or a `PermissionDenied` error. The wait starts when the client sends a call, and continues
+    /// across failed calls until the next definite response. A pause between that response and the client's next call
+    /// does not count.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_gap_ms: Option<u64>,
 }

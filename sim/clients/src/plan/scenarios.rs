@@ -63,8 +63,10 @@ pub enum ScenarioError {
     },
 }
 
-/// Returns the scenario directory. This is `./scenarios` if that directory exists or if the program has built-in
-/// scenarios. Otherwise it is the `scenarios` directory of the source tree from which the program was built.
+/// Returns the directory in which to look for scenario files.
+///
+/// The result is `./scenarios` if that directory exists, or if scenarios were embedded in the program at build time.
+/// Otherwise the result is the `scenarios` directory of the source tree from which the program was built.
 pub fn directory() -> PathBuf {
     let here = PathBuf::from("scenarios");
     if here.is_dir() || !BUILT_IN.is_empty() {
@@ -75,8 +77,8 @@ pub fn directory() -> PathBuf {
     root.join("scenarios")
 }
 
-/// Returns all scenarios in the scenario directory, sorted by file name, or the built-in ones if the directory has
-/// none.
+/// Returns all scenarios in the scenario directory, sorted by file name. If the directory has no scenarios, returns the
+/// scenarios that were embedded in the program at build time.
 ///
 /// # Errors
 /// Returns an error if a file cannot be loaded, or if there are no scenarios at all.
@@ -111,7 +113,8 @@ fn parse_built_in((name, text): &(&str, &str)) -> Result<Scenario, ScenarioError
     Ok(Scenario { file, plan })
 }
 
-/// Returns the name and source text of every scenario. Prefers the built-in scenarios, if the program has any.
+/// Returns the name and the TOML text of every scenario. If scenarios were embedded in the program at build time,
+/// returns those instead of the files on disk.
 ///
 /// # Errors
 /// Fails in the same cases as [`all`].
@@ -124,7 +127,7 @@ pub fn texts() -> Result<Vec<(String, String)>, ScenarioError> {
     all()?.into_iter().map(text).collect()
 }
 
-/// Returns the source text of the scenario called `name`, also looking in `scenarios/found`.
+/// Returns the TOML text of the scenario called `name`. The scenario may also be one of the plans in `scenarios/found`.
 pub fn text_of(name: &str) -> Option<String> {
     let is_own = |(own, _): &&(&str, &str)| *own == name;
     if let Some((_, text)) = BUILT_IN.iter().chain(BUILT_IN_FOUND).find(is_own) {

@@ -4,8 +4,8 @@
 use serde::de::{DeserializeOwned, Deserializer, Error, MapAccess, Visitor};
 use std::marker::PhantomData;
 
-/// Deserialises the fields named in `own` as `Own`, and all other fields as `Rest`. Both types must reject unknown
-/// fields.
+/// Deserialises one table into two values. The fields whose names are listed in `own` become the value of type `Own`.
+/// All other fields become the value of type `Rest`. Both types must reject unknown fields.
 pub(super) fn split<'de, D, Own, Rest>(
     deserializer: D,
     own: &'static [&'static str],
@@ -21,8 +21,8 @@ where
     })
 }
 
-/// The serde visitor that implements `split`. It does all the work inside `visit_map`, because only errors raised there
-/// get the TOML table's line number.
+/// The serde visitor with which the function `split` deserialises one TOML table into two types. The visitor does all
+/// its work inside `visit_map`, because only errors raised there get the line number of the table.
 struct SplitVisitor<Own, Rest> {
     own: &'static [&'static str],
     types: PhantomData<(Own, Rest)>,

@@ -10,7 +10,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 /// Default client-side timeout of a call, in milliseconds.
 pub const TIMEOUT_MS: u64 = 2_000;
 
-/// Name of the login session, which holds a client's token, that a step uses if it does not set `session`.
+/// Default for the `session` field of a step. That field is the name under which a client stores an auth token.
 pub const DEFAULT_SESSION: &str = "default";
 
 /// One step of a client or of the set-up.
@@ -43,15 +43,16 @@ pub struct StepOptions {
     /// The member to send this step to. Overrides the client's `member`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub member: Option<MemberSelector>,
-    /// Name of the login session to use, so that a client can hold several tokens. A login stores its token under this
-    /// name, and any other step sends the token stored under it.
+    /// Name under which the client stores the auth token for this step. A login step stores its new token under this
+    /// name. Any other step sends the token that is stored under this name. By using several names, one client can hold
+    /// several tokens.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub session: Option<String>,
     /// Whether to send the call without a token.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub anonymous: bool,
-    /// Label of a login step, which may belong to any client. This step waits for that login and sends its token. This
-    /// step is skipped if the login returned no token.
+    /// Label of a login step whose token this step sends. The login step may belong to any client. This step waits
+    /// until the login has finished, and is skipped if the login returned no token.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub use_token_of: Option<String>,
     /// Number of times that the step runs, each time with new random choices. The default is 1.
@@ -60,19 +61,21 @@ pub struct StepOptions {
     /// Timeout of the whole call, in milliseconds. The default is [`TIMEOUT_MS`].
     #[serde(skip_serializing_if = "Option::is_none")]
     pub timeout_ms: Option<u64>,
-    /// The outcome that the scenario expects. An unknown outcome satisfies any expectation.
+    /// The outcome that the scenario expects for this step. If the client cannot tell whether the call took effect, for
+    /// example after a timeout, the expectation counts as met.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub expect: Option<ExpectedOutcome>,
-    /// Makes an `auth-status` step act as a login. The client signs this JWT itself, puts the auth revision from the
-    /// response into it, and uses it for later steps.
+    /// Describes a JWT that the client signs itself, instead of logging in. This field is allowed only on an
+    /// `auth-status` step. The client takes the auth revision from that step's response, puts it into the JWT, and
+    /// sends the JWT with later steps.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub issue: Option<ExternalJwt>,
     /// Number of copies of the call to send concurrently over one connection. Copies of a lease call get consecutive
     /// lease IDs, and copies of a keep-alive share one stream.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub in_flight: Option<u64>,
-    /// Whether this watch resumes the client's previous watch, as etcd's clients do. It then starts after the last
-    /// event or progress notification that the previous watch received.
+    /// Whether this watch continues the client's previous watch, as etcd's clients do. If so, this watch starts after
+    /// the last event or progress notification that the previous watch received.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub resume: bool,
     /// Whether to send the call through the JSON gateway.
@@ -80,7 +83,7 @@ pub struct StepOptions {
     pub json: bool,
 }
 
-/// Field names of [`StepOptions`]. A test checks that the list is complete.
+/// Names of all fields of [`StepOptions`]. A test checks that this list is complete.
 const OPTION_FIELDS: [&str; 15] = [
     "after_ms",
     "label",
@@ -127,8 +130,8 @@ impl ExpectedOutcome {
         }
     }
 
-    /// Returns whether `outcome` satisfies this expectation. An unknown outcome satisfies any expectation, and so does
-    /// a call that was never sent because the member was unreachable.
+    /// Returns whether `outcome` satisfies this expectation. Two kinds of calls satisfy every expectation: a call whose
+    /// outcome is unknown, and a call that was never sent because the member was unreachable.
     pub fn met_by(self, outcome: &Outcome) -> bool {
         let (code, message) = match outcome {
             Outcome::Unknown { .. } => return true,
@@ -174,7 +177,8 @@ impl PlanStep {
             .saturating_mul(self.when.in_flight.unwrap_or(1))
     }
 
-    /// Returns whether several copies of the step's call can be in flight at once ([`StepOptions::in_flight`]).
+    /// Returns whether the step's operation supports [`StepOptions::in_flight`], which sends several copies of the call
+    /// concurrently.
     pub(crate) fn can_pipeline(&self) -> bool {
         self.op.is_data()
             || matches!(
@@ -207,8 +211,8 @@ impl PlanStep {
         self.waits().map(|(_, label)| label)
     }
 
-    /// Returns the labels of the other steps that this step waits for, as pairs of the field's name (such as
-    /// `wait_for`) and the label.
+    /// Returns the other steps that this step waits for. Each item is `(field, label)`. `field` is the name of the plan
+    /// field that causes the wait, such as `wait_for`, and `label` is the label of the awaited step.
     pub fn waits(&self) -> impl Iterator<Item = (&'static str, &str)> {
         [
             ("wait_for", &self.when.wait_for),

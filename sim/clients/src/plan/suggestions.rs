@@ -15,7 +15,8 @@ pub(crate) fn nearest<'n>(
         .min_by_key(|name| edit_distance(&typed, name))
 }
 
-/// Returns every name that [`Bug::named`] accepts: the name of each planted bug, followed by the names of its variants.
+/// Returns every name that [`Bug::named`] accepts. Each planted bug is listed by its name. If the bug has variants,
+/// their names follow, such as `authn-changepw-toctou/c`.
 pub fn bug_names() -> Vec<&'static str> {
     let mut names = Vec::new();
     for slug in Bug::ALL.map(Bug::slug) {
@@ -30,7 +31,8 @@ pub fn bug_names() -> Vec<&'static str> {
     names
 }
 
-/// Returns the error message for an unknown planted bug, with a suggestion.
+/// Returns the error message for `typed`, a name that matches no planted bug. The message suggests the most similar
+/// valid name.
 pub fn no_such_bug(typed: &str) -> String {
     let near = nearest(typed, bug_names()).unwrap_or_default();
     format!(

@@ -59,8 +59,8 @@ fn write_section(text: &mut String, heading: &str, section: &Value) {
     }
 }
 
-/// Writes the TOML array `name` with one element per line. An empty `setup` array is omitted. An empty `steps` array is
-/// written, because that field is required.
+/// Writes the TOML array `name` with one element per line. If the array is empty, the result depends on `name`. An
+/// empty `setup` array is omitted. An empty `steps` array is still written, because a client must have that field.
 fn write_list(text: &mut String, name: &str, all: &[Value]) {
     if all.is_empty() && name == "setup" {
         return;
@@ -72,7 +72,7 @@ fn write_list(text: &mut String, name: &str, all: &[Value]) {
     let _ = writeln!(text, "]");
 }
 
-/// Formats a step as an inline table, with the `do` field first.
+/// Formats a plan step as a TOML inline table. The field `do`, which names the operation, comes first.
 fn format_step(step: &Value) -> String {
     let Some(fields) = step.as_table() else {
         return step.to_string();

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
-/// Size and contents of a generated history.
+/// Parameters that set the size and the contents of a generated history.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct HistoryParams {
     pub(crate) clients: u64,
@@ -35,7 +35,7 @@ struct CallInProgress {
     value: String,
 }
 
-/// Next step of a client.
+/// The next action of a client in a generated history: it sends a call, the call takes effect, or the call returns.
 enum ClientStep {
     Invoke,
     TakeEffect(CallInProgress),

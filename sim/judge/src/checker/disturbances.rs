@@ -4,15 +4,17 @@
 use crate::record::{Event, History, What};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Time that a fault-free cluster is allowed for committing a log entry, noticing a deadline or notifying a client, in
-/// microseconds. It is far longer than a network round trip plus a raft tick, so it is exceeded only if the action
-/// never happens.
+/// Time that the checker allows a fault-free cluster for one action, in microseconds. Such actions are committing a log
+/// entry, noticing that a deadline has passed, and notifying a client. The time is far longer than a network round trip
+/// plus a raft tick. A cluster therefore exceeds it only if the action never happens.
 pub(super) const SLACK_US: u64 = 2_000_000;
 
-/// For each kind of fault, the prefixes of the event descriptions that mark its start and its end (see
-/// `sim/src/run/faults/mod.rs` and `run/cluster/mod.rs`). The rest of a description names the affected members.
+/// For each kind of fault, the two prefixes that identify its events in a history. An event whose description begins
+/// with the first prefix starts the fault, as in `kill n2`. The second prefix ends the fault, as in `restart n2`. The
+/// rest of the description names the affected members. The descriptions are written in `sim/src/run/faults/mod.rs` and
+/// `run/cluster/mod.rs`.
 ///
-/// A `restart` event ends a `kill`. Even without a preceding `kill`, it makes the cluster briefly unstable.
+/// A `restart` event makes the cluster briefly unstable even if no `kill` event came before it.
 const FAULT_PREFIXES: [(&str, &str); 8] = [
     ("kill ", "restart "),
     ("pause ", "resume "),
@@ -24,8 +26,9 @@ const FAULT_PREFIXES: [(&str, &str); 8] = [
     ("garble ", "messages as before"),
 ];
 
-/// For each kind of disk fault, the texts that mark its start and its end. In an event description they follow a prefix
-/// such as `disk of n1 ` (see `sim/src/run/faults/disk.rs`).
+/// For each kind of disk fault, the text that reports its start and the text that reports its end. In the description
+/// of a history event, the text follows a prefix that names the member, as in `disk of n1 stalls`. The descriptions are
+/// written in `sim/src/run/faults/disk.rs`.
 const DISK_FAULT_TEXTS: [(&str, &str); 4] = [
     ("stalls", "goes on"),
     ("syncs in ", "as fast as before"),
@@ -33,28 +36,31 @@ const DISK_FAULT_TEXTS: [(&str, &str); 4] = [
     ("fails: ", "mended"),
 ];
 
-/// Text that identifies the event in which a member truncates conflicting log entries. This is normal in raft, so it
-/// does not make the cluster unstable.
+/// Text that identifies the history event in which a member truncates conflicting log entries. Such a truncation is
+/// normal in raft, so the event does not make the cluster unstable.
 const TAIL_REMOVED: &str = " removed the log's entries ";
 
-/// Prefix of the description of a clock fault. Such a fault does not make the cluster unstable, because every time
-/// limit allows for clock drift and TTLs do not use the wall clock.
+/// Prefix of the description of a history event that reports a clock fault. A clock fault does not make the cluster
+/// unstable, for two reasons. Every time limit of the checker allows for clock drift, and TTLs are not measured on the
+/// wall clock.
 const CLOCK_FAULT_PREFIX: &str = "clock of ";
 
-/// Prefix of the event that installs another server version on a member. It does not make the cluster unstable, because
-/// it takes effect only when the member restarts, which is a separate event.
+/// Prefix of the description of a history event that reports that another server version was installed on a member.
+/// This event does not make the cluster unstable. The new version takes effect only when the member restarts, and the
+/// restart is a separate event.
 const VERSION_CHANGE_PREFIX: &str = "install ";
 
-/// Description of the event that ends all faults at once. Slow network links are the exception: they have their own end
-/// event.
+/// Description text of the history event that ends all active faults at once. The event does not end a slow network
+/// link, because that fault has its own end event.
 const HEAL: &str = "heal";
 
 /// The time intervals of a run in which the cluster was unstable because of a fault, a restart, a leader change or a
 /// missing leader.
 #[derive(Debug, Default)]
 pub(super) struct UnstablePeriods {
-    /// `(start, end)` of each interval in microseconds, sorted by start. `end` is a running maximum, so it is never
-    /// below the end of an earlier interval.
+    /// The intervals in which the cluster was unstable, as `(start, end)` in microseconds, sorted by start. If an
+    /// interval ends before an earlier one does, its `end` is raised to that earlier interval's end. The ends are
+    /// therefore sorted too.
     intervals: Vec<(u64, u64)>,
     /// Time of the history's last event, in microseconds.
     end_us: u64,
@@ -85,7 +91,8 @@ impl UnstablePeriods {
         disturbances
     }
 
-    /// Returns the latest time, at or before `at_us`, at which the cluster was unstable, in microseconds.
+    /// Returns the most recent time at which the cluster was unstable, ignoring everything after `at_us`. Times are in
+    /// microseconds.
     pub(super) fn last_disturbed_at(&self, at_us: u64) -> u64 {
         let begun = self.intervals.partition_point(|(from, _)| *from <= at_us);
         let last = self.intervals[..begun].last();
@@ -97,8 +104,8 @@ impl UnstablePeriods {
         to_us <= self.end_us && self.last_disturbed_at(to_us) < from_us
     }
 
-    /// Finds the first period of length `length_us` that starts at or after `from_us` and in which the cluster is
-    /// stable, and returns the time at which it ends. Returns `None` if the history ends first.
+    /// Returns the earliest time by which the cluster had been stable for `length_us` without interruption. Only the
+    /// time from `from_us` onwards counts. Returns `None` if the history ends before there is such a time.
     pub(super) fn first_stable_for(&self, from_us: u64, length_us: u64) -> Option<u64> {
         let over = self.intervals.partition_point(|(_, to)| *to <= from_us);
         let mut since_us = from_us;
@@ -122,10 +129,11 @@ impl UnstablePeriods {
 #[derive(Debug, Default)]
 struct StabilityTracker {
     leaders: BTreeSet<u64>,
-    /// Number of active faults for each `(fault kind, affected members)`. The kind is an index into the concatenation
-    /// of [`FAULT_PREFIXES`] and [`DISK_FAULT_TEXTS`].
+    /// Number of active faults, keyed by the kind of fault and the members that it affects. The kind is a number. The
+    /// entries of [`FAULT_PREFIXES`] are numbered first, and those of [`DISK_FAULT_TEXTS`] follow.
     faults: BTreeMap<(usize, String), u64>,
-    /// Whether an unrecognised fault has occurred. It counts as active until the faults are healed.
+    /// Whether the history has reported a fault whose description the checker does not recognise. Such a fault counts
+    /// as active until an event reports that all faults have been healed.
     unknown: bool,
 }
 
@@ -134,7 +142,8 @@ impl StabilityTracker {
         !self.leaders.is_empty() && self.faults.is_empty() && !self.unknown
     }
 
-    /// Updates the leaders and active faults from an event. Returns whether the event affects the cluster's stability.
+    /// Updates the set of current leaders and the set of active faults from the event `what`. Returns whether the event
+    /// affects the cluster's stability.
     fn observe(&mut self, what: &What) -> bool {
         match what {
             What::Role { member, leader, .. } => {
@@ -217,8 +226,9 @@ impl StabilityTracker {
     }
 }
 
-/// Returns the length of the delay in microseconds, if the event reports that the simulator delayed a member at a named
-/// point in its code (see `sim/src/run/delay_windows.rs`). Such a delay has no end event.
+/// Returns the length of an injected delay in microseconds, or `None` if the event does not report such a delay. The
+/// simulator injects these delays at named points in a member's code (see `sim/src/run/delay_windows.rs`). No separate
+/// event reports the end of the delay.
 fn injected_delay_us(what: &What) -> Option<u64> {
     let What::Fault { what } = what else {
         return None;
@@ -228,8 +238,8 @@ fn injected_delay_us(what: &What) -> Option<u64> {
     Some(ms.saturating_mul(1_000))
 }
 
-/// Returns the part of a fault description that names the affected members or network link, without the trailing delay
-/// range.
+/// Returns the part of a fault's description that names the affected members or network link. The description of a slow
+/// link ends with a range of delays, such as `, bursts of 5 to 9 ms`, which is removed.
 fn target(description: &str) -> String {
     description
         .split(", bursts")
@@ -242,8 +252,9 @@ fn target(description: &str) -> String {
 mod tests {
     use super::*;
 
-    /// Asserts that, just after `events[i]`, the cluster is unstable exactly if `expected[i]` is true. The events are
-    /// one second apart, and member 1 is the leader from the start.
+    /// Builds a history from `events` and asserts when the cluster is unstable. `expected[i]` is `true` if the cluster
+    /// must be unstable just after `events[i]`, and `false` if it must be stable. The events are one second apart, and
+    /// member 1 is the leader from the start.
     fn check(events: &[What], expected: &[bool]) {
         let leads = What::Role {
             member: 1,

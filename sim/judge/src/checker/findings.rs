@@ -3,7 +3,8 @@
 
 use crate::verdict::{Verdict, VerdictKind};
 
-/// A violation of a property, found by one of the checks.
+/// A violation that one of the checks has found. It names the violated correctness property, such as `P4`, and the
+/// calls that are involved.
 #[derive(Clone, Debug)]
 pub(crate) struct PropertyViolation {
     /// Index of the history event that reveals the violation.
@@ -13,8 +14,9 @@ pub(crate) struct PropertyViolation {
     pub(crate) calls: Vec<u64>,
 }
 
-/// Problems that the checks have found so far. Keeps only the earliest violation and the earliest reason for an
-/// `Undecided` verdict.
+/// The problems that the checks have found in a history so far. Only two problems are kept: the violation that occurs
+/// first in the history, and the first reason why the history cannot be checked. The latter leads to an `Undecided`
+/// verdict if there is no violation.
 #[derive(Debug, Default)]
 pub(crate) struct CheckFindings {
     first_violation: Option<(usize, Verdict)>,
@@ -46,7 +48,8 @@ impl CheckFindings {
         keep_first(&mut self.first_violation, event, verdict);
     }
 
-    /// Records that the history lacks information which is needed to check `event`.
+    /// Records that the checker cannot decide whether the history is correct, because information is missing. `event`
+    /// is the index of the history event that cannot be checked, and `sentence` explains why.
     pub(crate) fn undecided(&mut self, event: usize, sentence: String, calls: Vec<u64>) {
         keep_first(&mut self.first_undecided, event, undecided(sentence, calls));
     }

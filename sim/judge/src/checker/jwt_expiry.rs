@@ -9,7 +9,8 @@ use super::findings::{CheckFindings, PropertyViolation};
 use super::pass::{ReplayState, TokenUse};
 use crate::record::{Op, Signed};
 
-/// Tolerance for clock readings. Members do not read the clock exactly at the recorded times, and the history has whole
+/// Tolerance for comparisons with a member's clock, in microseconds. A tolerance is needed for two reasons. A member
+/// does not read its clock at exactly the time that the history records. The history also rounds times to whole
 /// microseconds.
 const ROUNDING_US: i64 = 1_000;
 
@@ -27,7 +28,8 @@ pub(super) fn may_be_expired(evidence: &IndexedHistory<'_>, call: &ClientCall<'_
     signed.is_some_and(|signed| latest.saturating_add(ROUNDING_US) >= signed.expires_us)
 }
 
-/// Checks the uses of JWTs, and the expiry time of each issued JWT, against the members' clocks.
+/// Checks JWT expiry against the members' clocks. No member may accept a JWT that has expired on its clock. Each JWT
+/// that a login issued must expire after the configured TTL.
 pub(super) fn check<'u>(
     pass: &ReplayState<'_>,
     uses: impl Iterator<Item = &'u TokenUse>,

@@ -12,14 +12,16 @@ use super::token_lifetimes::{ROUNDING_US, drift_bounds};
 use crate::record::{Op, Outcome, TokenRules};
 use std::collections::BTreeMap;
 
-/// TTL in seconds above which the server may checkpoint a lease's remaining time in the raft log. A checkpoint rounds
-/// the time to whole seconds, so such leases get a larger tolerance.
+/// Lease TTL, in seconds, above which the server may write lease checkpoints. A checkpoint stores the lease's remaining
+/// time in the raft log, rounded to whole seconds. Because of this rounding, the checker allows a larger tolerance for
+/// leases with a longer TTL.
 const CHECKPOINT_MIN_TTL_SECS: i64 = 300;
 
 const SECOND_US: u64 = 1_000_000;
 
-/// A renewal that is sent at least this many microseconds before a lease expires must keep the lease alive. etcd's
-/// clients renew a lease with a TTL of 5 s earlier than this.
+/// Time before the expiry of a lease by which a renewal must be sent, in microseconds. A renewal that is sent at least
+/// this early must keep the lease alive. For a lease with a TTL of 5 s, etcd's clients send their renewals earlier than
+/// this.
 const RENEWAL_LEAD_US: u64 = 3_000_000;
 
 /// Checks the timing of lease expiries in the replayed part of the log.
@@ -59,13 +61,13 @@ pub(super) fn check(pass: &ReplayState<'_>, findings: &mut CheckFindings) {
 struct TrackedLease<'r, 'h> {
     /// The LeaseGrant call that created the lease.
     granted: &'r ClientCall<'h>,
-    /// TTL in seconds: the granted TTL if a response confirmed it, or else the requested TTL, which is a lower bound.
+    /// TTL of the lease, in seconds. If the LeaseGrant response stated a TTL, this is that value. Otherwise it is the
+    /// requested TTL, and the real TTL may be longer.
     ttl: i64,
-    /// Whether the LeaseGrant response was received and stated the TTL. A member may grant a longer TTL than was
-    /// requested.
+    /// Whether the client received a LeaseGrant response that stated the lease's TTL. Without this response the real
+    /// TTL is unknown, because a member may grant a longer TTL than the client requested.
     is_ttl_confirmed: bool,
-    /// Log index of the lease's last renewal, or of its grant if it was never renewed. The field `renewed` holds the
-    /// time at which that log entry was first applied.
+    /// Log index of the lease's last renewal. If the lease was never renewed, this is the log index of its grant.
     renewed_index: u64,
     renewed: EventPosition,
 }
@@ -84,7 +86,8 @@ impl TrackedLease<'_, '_> {
     }
 }
 
-/// Tracks live leases through the log and collects violations of their TTLs.
+/// Tracks the live leases while the checker goes through the raft log. It records a violation for each lease that
+/// expires too early or too late.
 struct LeaseTracker<'r, 'h> {
     disturbances: UnstablePeriods,
     rules: TokenRules,
@@ -93,7 +96,8 @@ struct LeaseTracker<'r, 'h> {
 }
 
 impl<'r, 'h> LeaseTracker<'r, 'h> {
-    /// Applies a client's grant, renewal or revocation of a lease.
+    /// Updates the tracked leases for an accepted LeaseGrant, LeaseKeepAlive or LeaseRevoke call. Other calls are
+    /// ignored.
     fn apply_call(&mut self, entry: &AgreedLogEntry<'_>, call: &'r ClientCall<'h>) {
         let (renewed_index, renewed) = (entry.applied.index, entry.first_applied);
         match call.op {
@@ -129,8 +133,8 @@ impl<'r, 'h> LeaseTracker<'r, 'h> {
         }
     }
 
-    /// Applies a `lease-expire` log entry and checks that it came neither too early nor too late. The entry has no
-    /// effect if the lease was renewed after the entry was proposed.
+    /// Applies a `lease-expire` log entry to the tracked leases, and checks that the lease expired neither too early
+    /// nor too late. The entry has no effect if the lease was renewed after the entry was proposed.
     fn apply_expiry(&mut self, entry: &AgreedLogEntry<'_>, evidence: &IndexedHistory<'_>) {
         let Some(note) = entry.applied.lease.as_deref() else {
             return;
@@ -200,7 +204,8 @@ impl<'r, 'h> LeaseTracker<'r, 'h> {
         });
     }
 
-    /// Reports a lease that still existed at `until` although it should have expired.
+    /// Reports a violation if `lease` should have expired before the history event `until`. The caller guarantees that
+    /// the lease still existed at this event.
     fn check_not_overdue(&mut self, lease: &TrackedLease<'_, '_>, until: EventPosition) {
         let (_, most_us) = lease.lifetime_bounds(self.rules);
         let length_us = most_us.saturating_add(SLACK_US);

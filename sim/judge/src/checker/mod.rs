@@ -58,7 +58,8 @@ use rejections::RejectionChecker;
 use view_reads::ReadViewChecker;
 use watches::WatchChecker;
 
-/// A well-formed history together with its calls, ready to be checked.
+/// A history that has passed validation, together with the calls that were assembled from its events. It is ready to be
+/// checked.
 pub(crate) struct ParsedHistory<'h> {
     history: &'h History,
     run: RunCalls<'h>,
@@ -76,8 +77,8 @@ impl<'h> ParsedHistory<'h> {
         }
     }
 
-    /// Checks the clients' calls against the members' records. Returns the verdict, and measurements of how long
-    /// revoked access remained usable.
+    /// Checks the clients' calls against the events that the members recorded, such as applied log entries. Returns the
+    /// verdict, and measurements of how long a revoked permission or token remained usable.
     pub(crate) fn check(&self) -> (Verdict, Staleness) {
         let mut findings = CheckFindings::default();
         let evidence = IndexedHistory::gather(self.history, &self.run, &mut findings);

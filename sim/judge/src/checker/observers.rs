@@ -10,9 +10,10 @@ use crate::words;
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
-/// Checks the responses of election Observe calls while the log is replayed.
+/// Checks the responses to the Observe RPC of etcd's Election service. The check runs while the raft log is replayed.
 pub(super) struct ElectionObserverChecker {
-    /// Call numbers of the Observe calls, grouped by the log index at which the member accepted each one.
+    /// Call numbers of the Observe calls to etcd's Election service. The map's key is the log index at which the member
+    /// accepted the call.
     by_start_index: BTreeMap<u64, Vec<u64>>,
     open: Vec<ElectionObserver>,
 }
@@ -20,11 +21,11 @@ pub(super) struct ElectionObserverChecker {
 struct ElectionObserver {
     call: u64,
     watcher: WatcherIdentity,
-    /// Election leaders that the observer should receive, in order: one element for each change of leader or value
-    /// since the call began.
+    /// The responses that this Observe call should receive, in order. Each response is the key-value pair of the
+    /// election's leader. There is one element for each change of the leader or its value since the call began.
     leaders: Vec<Pair>,
-    /// Number of elements of `leaders` that the observer may receive. Later elements were written after its user lost
-    /// read permission.
+    /// Number of leading elements of `leaders` that the Observe call is allowed to receive. The remaining elements were
+    /// written after the caller lost read permission.
     permitted_len: usize,
 }
 
@@ -42,8 +43,8 @@ impl ElectionObserverChecker {
         }
     }
 
-    /// Records the election leader that each observer should see at the log indices `indices`. The model must hold the
-    /// state at the last of these indices.
+    /// Records which election leader each open Observe call should receive in one state of the reference model.
+    /// `indices` is the range of log indices that have this state, and `pass.model` must hold this state.
     pub(super) fn visit_state(&mut self, pass: &ReplayState<'_>, indices: RangeInclusive<u64>) {
         let index = *indices.start();
         for number in self
@@ -76,7 +77,8 @@ impl ElectionObserverChecker {
         }
     }
 
-    /// Compares the leaders that each observer received with the expected ones. Call this after the replay.
+    /// Compares the election leaders that each Observe call received with the leaders that it should have received.
+    /// Call this method after the raft log has been replayed.
     pub(super) fn finish(&self, pass: &ReplayState<'_>, findings: &mut CheckFindings) {
         for observer in &self.open {
             let call = pass.evidence.run.call(observer.call);

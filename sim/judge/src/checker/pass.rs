@@ -21,7 +21,8 @@ pub(crate) struct TokenUse {
     pub(crate) index: u64,
 }
 
-/// State of one replay of the raft log through the reference model.
+/// State that the checker keeps while it replays the raft log. A replay applies each log entry in turn to the reference
+/// model.
 #[derive(Debug)]
 pub(crate) struct ReplayState<'e> {
     pub(crate) evidence: &'e IndexedHistory<'e>,
@@ -29,17 +30,18 @@ pub(crate) struct ReplayState<'e> {
     pub(crate) model: ReferenceModel,
     /// Auth changes replayed so far, in log order.
     pub(crate) changes: Vec<AuthChange>,
-    /// Highest replayed log index at which auth was in the disabled state.
+    /// Highest log index, among those replayed so far, at which auth was off.
     pub(crate) last_auth_disabled: u64,
-    /// Replayed calls that needed a token and were accepted.
+    /// The calls that successfully used a token, among the log entries replayed so far. A call is listed only if it
+    /// needed its token.
     pub(crate) uses: Vec<TokenUse>,
-    /// First log index that was not replayed, either because the known log ends there or because the model and the
-    /// cluster disagree about that entry. Set when the replay ends.
+    /// First log index that was not replayed. The replay stops there because the known log ends, or because the
+    /// reference model and the cluster disagree about that entry. The field is set when the replay ends.
     pub(crate) stop_index: u64,
 }
 
 impl<'e> ReplayState<'e> {
-    /// Creates the replay state before the first log entry.
+    /// Creates the initial state of a log replay, in which no log entry has been applied yet.
     pub(crate) fn new(evidence: &'e IndexedHistory<'e>) -> ReplayState<'e> {
         let mut model = ReferenceModel::with_rules(evidence.token_rules());
         // Register JWTs from logins too, because a member accepts a JWT before it has applied the login.
@@ -59,8 +61,8 @@ impl<'e> ReplayState<'e> {
         }
     }
 
-    /// Whether the call presented a token that it needed: auth is enabled in the current model state, and the operation
-    /// requires authentication.
+    /// Whether the call presented a token and also needed that token. A call needs its token if its operation requires
+    /// authentication and auth is enabled in the reference model's current state.
     pub(crate) fn needs_token(&self, call: &ClientCall<'_>) -> bool {
         // AuthStatus needs no token, and the AuthEnable entry is decided while auth is still disabled.
         !matches!(call.op, Op::AuthStatus {} | Op::AuthEnable {})
@@ -68,7 +70,8 @@ impl<'e> ReplayState<'e> {
             && self.model.accounts().is_enabled()
     }
 
-    /// Returns the last auth change up to `index` that granted or revoked the caller's permission for `call`.
+    /// Returns the last auth change that gave the sender of `call` the permission for that call, or took the permission
+    /// away. Only changes up to log index `index` are considered.
     pub(crate) fn last_permission_change(
         &self,
         call: &ClientCall<'_>,
@@ -90,8 +93,11 @@ impl<'e> ReplayState<'e> {
         last_change
     }
 
-    /// Returns the first auth change, at a log index in `(after, until]`, that invalidated all earlier tokens of
-    /// `user`: the user's creation, deletion or password change, or AuthDisable.
+    /// Returns the first auth change that invalidated all earlier tokens of `user`. Only changes at a log index in
+    /// `(after, until]` are considered.
+    ///
+    /// Four changes have this effect: creating the user, deleting the user, changing the user's password, and disabling
+    /// auth.
     pub(crate) fn first_epoch_change(
         &self,
         user: &str,
@@ -107,8 +113,8 @@ impl<'e> ReplayState<'e> {
     }
 }
 
-/// Returns the cluster's initial members: every member that appears as started or removed in the history, except those
-/// added by a MemberAdd call.
+/// Returns the members that the cluster had at the beginning of the history. The method collects every member that was
+/// started or removed at some point. It then leaves out the members that a MemberAdd call added.
 fn initial_members(evidence: &IndexedHistory<'_>) -> BTreeSet<u64> {
     let started = evidence
         .history
@@ -129,8 +135,8 @@ fn initial_members(evidence: &IndexedHistory<'_>) -> BTreeSet<u64> {
     &members - &added
 }
 
-/// Whether an accepted auth change starts a new credential epoch for `user`, which invalidates all of the user's
-/// earlier tokens.
+/// Whether the accepted auth change `change` invalidates all earlier tokens of `user`. Such a change is said to start a
+/// new credential epoch for the user.
 fn starts_new_epoch(change: &Op, user: &str) -> bool {
     match change {
         Op::AuthDisable {} => true,

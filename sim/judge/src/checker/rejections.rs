@@ -14,24 +14,29 @@ use crate::record::{Op, Outcome};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
-/// Checks rejected calls that have no trusted log index. Each error must be correct in at least one state that the call
-/// may have seen.
+/// Checks the errors of rejected calls for which the checker does not know the log index of the rejection. Either the
+/// member recorded no index, or the recorded index cannot be trusted. Each error must be correct in at least one state
+/// that the call may have seen.
 #[derive(Default)]
 pub(super) struct RejectionChecker {
     refusals: BTreeMap<u64, Refusal>,
-    /// Call numbers, grouped by the lowest log index whose state the call may have seen.
+    /// Call numbers of the rejected calls. The map's key is the lowest log index whose state the call may have seen.
     by_first_index: BTreeMap<u64, Vec<u64>>,
-    /// Call numbers, grouped by the highest log index whose state the call may have seen.
+    /// Call numbers of the rejected calls. The map's key is the highest log index whose state the call may have seen.
     by_last_index: BTreeMap<u64, Vec<u64>>,
-    /// Rejected calls that may have seen the current replay state, and whose error was not correct in any state so far.
+    /// The rejected calls whose error the checker has not been able to justify yet, by call number. An error is
+    /// justified once the log replay reaches a state in which the error is correct. A call is listed only while the
+    /// replay is at a state that the call may have seen.
     unjustified: BTreeMap<u64, Refusal>,
-    /// Number of auth changes and number of invalidated tokens in the model when the calls in `unjustified` were last
-    /// checked. Most errors need another check only after one of the two has changed.
+    /// Two counters of the reference model, as they were when the calls in `unjustified` were last checked. The first
+    /// counts auth changes, and the second counts invalidated tokens. Most errors need to be checked again only after
+    /// one of these counters has changed.
     last_checked: (u64, u64),
 }
 
 impl RejectionChecker {
-    /// Collects the rejected calls. An error text that the model does not know is reported as undecided.
+    /// Creates the checker, and collects the history's rejected calls. If a call failed with an error message that the
+    /// reference model does not know, the function reports to `findings` that the call cannot be checked.
     pub(super) fn of(
         evidence: &IndexedHistory<'_>,
         findings: &mut CheckFindings,
@@ -94,9 +99,11 @@ impl RejectionChecker {
         checker
     }
 
-    /// Checks the error of each rejected call that may have seen the state at the log indices `indices`. Reports a
-    /// violation if that is the call's last possible state and no state made its error correct. The model must hold the
-    /// state at the last of these indices.
+    /// Checks the errors of rejected calls against one state of the reference model. `indices` is the range of log
+    /// indices that have this state, and `pass.model` must hold this state.
+    ///
+    /// A call's error must be correct in at least one of the states that the call may have seen. If this state is the
+    /// last of them and the error was correct in none, the method reports a violation.
     pub(super) fn visit_state(
         &mut self,
         pass: &ReplayState<'_>,
@@ -184,8 +191,11 @@ fn is_user_deleted(pass: &ReplayState<'_>, call: &ClientCall<'_>) -> bool {
     !user.is_empty() && pass.model.accounts().user(user).is_none()
 }
 
-/// Explains why the token of the login call `login` should have been accepted. The usual cause is a lagging member that
-/// did not wait until it had applied the login's log entry.
+/// Builds the part of a violation message which says that a rejected token was valid. `login` is the call number of the
+/// login that issued the token.
+///
+/// Usually the member was lagging and did not wait until it had applied the login's log entry. In that case the text
+/// also gives the member's applied index.
 fn describe_valid_token(pass: &ReplayState<'_>, call: &ClientCall<'_>, login: u64) -> String {
     let valid = format!("the token of login {login} was valid throughout the call");
     let Some((token, (end, _))) = pass.model.token(login).zip(call.returned) else {

@@ -14,15 +14,19 @@ use std::collections::BTreeMap;
 /// Inclusive range of log indices that a serializable read may have been served from.
 #[derive(Clone, Copy, Debug, Default)]
 struct CandidateIndexRange {
-    /// Lowest possible log index: the highest index that the member had served before the call was sent, or its applied
-    /// index on disk when it started, whichever is higher.
+    /// Lowest log index from which the read may have been served. It is the larger of two values. The first is the
+    /// highest index that the member had served before the read was sent. The second is the applied index that the
+    /// member had on disk when it started.
     low: u64,
     /// Highest index that the member had applied when the call returned.
     high: u64,
 }
 
-/// Rechecks the serializable reads whose response did not match the state at the log index that their member reported.
-/// Reports `Undecided` if another permitted index matches, and a violation if none does.
+/// Checks the serializable reads in `mismatches` a second time. The response of each read did not match the state at
+/// the log index that the member reported for it.
+///
+/// The function tries the other log indices from which the member was allowed to serve the read. If one of them
+/// matches, the member reported a wrong index, and the result is `Undecided`. If none matches, the read is a violation.
 pub(super) fn recheck(
     evidence: &IndexedHistory<'_>,
     mismatches: BTreeMap<u64, PropertyViolation>,
@@ -59,7 +63,8 @@ pub(super) fn recheck(
     }
 }
 
-/// Returns, for each read in `mismatches`, the range of log indices that it may have been served from.
+/// Returns the range of log indices from which each serializable read in `mismatches` may have been served. Both maps
+/// have the call number as their key.
 fn ranges(
     evidence: &IndexedHistory<'_>,
     mismatches: &BTreeMap<u64, PropertyViolation>,
@@ -74,8 +79,11 @@ fn ranges(
     mismatches.keys().map(range).collect()
 }
 
-/// Replays the log a second time. Returns, for each read, the first log index in its range whose state matches its
-/// response. Also returns the first index that was not replayed.
+/// Finds a state that explains the response of each serializable read. To do so, it replays the raft log a second time.
+/// `ranges` holds the log indices to try for each read, by call number.
+///
+/// Returns two values. The first is a map from each read's call number to the first log index whose state matches the
+/// response. The second is the first log index that the replay did not reach.
 fn find_matching_indices(
     evidence: &IndexedHistory<'_>,
     ranges: &BTreeMap<u64, CandidateIndexRange>,

@@ -8,31 +8,36 @@ use super::findings::{CheckFindings, PropertyViolation};
 use super::view_reads::ReadAfterRevocation;
 use crate::record::{Event, What};
 
-/// Maximum time for which a member may keep serving a state from before a revocation, in microseconds. It counts from
-/// when the faults were healed or when the revocation was acknowledged, whichever is later.
+/// Maximum time for which a lagging member may keep serving reads with access that has been revoked, in microseconds.
+/// The time starts when all faults are healed, or when the revocation is acknowledged if that is later.
 ///
-/// Recovery was measured to take at most 3 s, mostly to detect dead connections (see `sim/src/run/liveness.rs`). An
-/// election and a few heartbeats add to that.
+/// In measurements, recovery from faults took at most 3 s, mostly to detect dead connections (see
+/// `sim/src/run/liveness.rs`). The limit also leaves time for a leader election and a few heartbeats.
 const AFTER_HEALING_MAX_US: u64 = 10_000_000;
 
-/// Measurements of how long revoked access remained usable through serializable reads on lagging members.
+/// Measures for how long clients could still read after their access had been revoked. This can happen when a lagging
+/// member serves a serializable read.
 ///
-/// A revocation is any change that removes a permission or invalidates a token, including a password change, a deletion
-/// and a token expiry.
+/// A revocation is any change that removes a permission or invalidates a token. Examples are a password change, the
+/// deletion of a user and the expiry of a token.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Staleness {
-    /// Longest time from the acknowledgement of a revocation to the sending of a read that still succeeded with the
-    /// revoked access, in milliseconds.
+    /// Longest time for which revoked access stayed usable, in milliseconds. The time starts when the revocation is
+    /// acknowledged. It ends when a client sends a read that still succeeds with the revoked access.
     pub max_ms: u64,
-    /// Largest lag in log entries. For each read that succeeded with revoked access, the lag is the number of entries
-    /// that the most advanced member had applied after the revocation when the read was sent.
+    /// Largest number of log entries for which revoked access stayed usable.
+    ///
+    /// For each read that succeeded with revoked access, the checker takes the highest applied index of any member when
+    /// the read was sent. It subtracts the log index of the revocation. This field holds the largest difference.
     pub max_entries: u64,
-    /// Number of reads that succeeded although their access had already been revoked.
+    /// Number of serializable reads that succeeded although the caller's access had already been revoked.
     pub calls: u64,
 }
 
-/// Measures how long revoked access remained usable. Reports a violation for a read that still used it too long after
-/// the faults were healed.
+/// Measures for how long clients could still read after their access had been revoked. `stale` lists these reads.
+///
+/// Such a read is normally allowed, because a member may lag. The function reports a violation only if the read was
+/// sent too long after the simulator had healed all faults.
 pub(super) fn measure(
     evidence: &IndexedHistory<'_>,
     stale: &[ReadAfterRevocation],
@@ -85,7 +90,8 @@ pub(super) fn measure(
     staleness
 }
 
-/// Returns `(time, index)` for each response that raised the highest acknowledged log index.
+/// Returns how the highest log index that was acknowledged to any client grew over time. The list has one element for
+/// each response that raised this index. An element holds the time of the response, in microseconds, and the new index.
 fn acknowledged_indices(evidence: &IndexedHistory<'_>) -> Vec<(u64, u64)> {
     let mut answered: Vec<(u64, u64)> = Vec::new();
     for Event { at_us, what } in &evidence.history.events {

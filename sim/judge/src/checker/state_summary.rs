@@ -9,15 +9,16 @@ use crate::words;
 use std::collections::BTreeSet;
 use std::fmt::Write;
 
-/// Maximum number of users, roles and keys in a summary, to keep it readable.
+/// Maximum number of items of each kind (users, roles and keys) that a summary of the state shows. The limit keeps the
+/// summary readable.
 const MAX_SHOWN: usize = 4;
 
-/// The users, roles and keys that a state summary covers.
+/// Selects the users, roles and keys that are shown when a verdict summarises the expected state.
 #[derive(Debug, Default)]
 struct StateSummaryScope<'h> {
     users: BTreeSet<&'h str>,
     roles: BTreeSet<&'h str>,
-    /// Key ranges to show, as `(key, range_end)`.
+    /// Key ranges that the state summary shows, each as `(key, range_end)`.
     keys: BTreeSet<(&'h str, &'h str)>,
 }
 
@@ -94,8 +95,9 @@ impl<'h> StateSummaryScope<'h> {
         }
     }
 
-    /// Formats the model's state of the selected users, roles and keys, such as `auth on at auth revision 9; alice:
-    /// password alice-2, roles writer; …`.
+    /// Formats one line that shows the selected users, roles and keys as they are in `model`.
+    ///
+    /// An example is `auth on at auth revision 9; alice: password alice-2, roles writer; …`.
     fn line(&self, model: &ReferenceModel) -> String {
         let accounts = model.accounts();
         let flag = if accounts.is_enabled() { "on" } else { "off" };
@@ -156,8 +158,9 @@ impl<'h> StateSummaryScope<'h> {
     }
 }
 
-/// Describes the model's state around the first call in `calls`: one line for the state before its log entry and one
-/// for the state after it. Returns a single line if that call has no log entry.
+/// Describes the reference model's state just before and just after the first call in `calls`. The result has one line
+/// for each of the two states. If the call has no log entry, the state does not change and the result has a single
+/// line.
 ///
 /// The lines show the expected state, not the actual state of any member. The result is empty if `calls` is empty or
 /// the call's log index is unknown.

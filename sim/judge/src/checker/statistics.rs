@@ -15,9 +15,10 @@ pub(crate) struct CallCounts {
     pub(crate) logins_refused: u64,
     /// Successful calls other than logins.
     pub(crate) allowed: u64,
-    /// Calls other than logins that were denied: no permission, anonymous caller, invalid token or stale auth revision.
+    /// Number of calls that were denied for an auth reason, not counting logins. The reasons are a missing permission,
+    /// an anonymous caller, an invalid token and a stale auth revision.
     pub(crate) denied: u64,
-    /// Calls other than logins that failed for any other reason.
+    /// Number of calls that failed for a reason other than an auth denial, not counting logins.
     pub(crate) refused_otherwise: u64,
     /// Calls of any kind with an unknown outcome or no response.
     pub(crate) unknown: u64,

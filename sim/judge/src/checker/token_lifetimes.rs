@@ -12,22 +12,24 @@ use crate::model::IssuedToken;
 use crate::record::{TokenNote, TokenRules};
 use std::collections::BTreeMap;
 
-/// Tolerance for rounding, in microseconds. The members' clocks count milliseconds, so a deadline may be up to one
-/// millisecond early.
+/// Tolerance for rounding errors, in microseconds. The members' clocks count whole milliseconds, so a member may reach
+/// a deadline up to one millisecond early.
 pub(super) const ROUNDING_US: u64 = 1000;
 
 const MILLION: u64 = 1_000_000;
 
-/// Time limits derived from the token TTL and the clock drift, in microseconds of virtual time.
+/// Limits on when a simple token must be refreshed and when it may or must expire. They are derived from the token TTL
+/// and the clock drift. All values are in microseconds of virtual time.
 #[derive(Clone, Copy, Debug)]
 struct TokenTimeLimits {
-    /// Minimum time for which a token must be unused before it may expire: 1¼ TTLs, measured on the fastest possible
-    /// clock.
+    /// Minimum time for which a token must be unused before it may expire. It is 1¼ times the TTL on the fastest clock
+    /// that the configured clock drift allows.
     min_idle_us: u64,
-    /// Maximum time between the use of a token and the log entry that refreshes it: a quarter of the TTL, measured on
-    /// the slowest possible clock.
+    /// Maximum time between the use of a token and the log entry that refreshes the token. It is a quarter of the TTL
+    /// on the slowest clock that the configured clock drift allows.
     max_refresh_delay_us: u64,
-    /// Time after which an unused token must have expired: 1½ TTLs, measured on the slowest possible clock.
+    /// Time after which an unused token must have expired. It is 1½ times the TTL on the slowest clock that the
+    /// configured clock drift allows.
     max_idle_us: u64,
 }
 
@@ -43,8 +45,9 @@ impl TokenTimeLimits {
     }
 }
 
-/// Returns the minimum and maximum virtual time that can pass while a member's drifting clock advances by `own_us`. All
-/// values are in microseconds.
+/// Converts a duration on a member's drifting clock to the simulator's virtual time. `own_us` is the duration on the
+/// member's clock. Returns the shortest and the longest virtual time that this duration can take. All values are in
+/// microseconds.
 pub(super) fn drift_bounds(own_us: u128, rules: TokenRules) -> (u64, u64) {
     let drift = rules.drift_ppm.min(MILLION - 1);
     let by = |clock: u64| {
@@ -54,7 +57,8 @@ pub(super) fn drift_bounds(own_us: u128, rules: TokenRules) -> (u64, u64) {
     (by(MILLION + drift), by(MILLION - drift).saturating_add(1))
 }
 
-/// Returns a violation if the `token-expire` log entry came too early for the token issued by the login call `login`.
+/// Returns a violation if the `token-expire` log entry `entry` made a token expire too early. `login` is the call
+/// number of the login that issued the token.
 pub(super) fn expired_early(
     pass: &ReplayState<'_>,
     entry: &AgreedLogEntry<'_>,
@@ -83,7 +87,8 @@ pub(super) fn expired_early(
     })
 }
 
-/// Checks each use of a simple token against the refresh and expiry entries in the log.
+/// Checks each use of a simple token in `uses`. The token must not have been overdue for expiry when it was used, and a
+/// log entry must refresh the token soon after the use.
 pub(super) fn check<'u>(
     pass: &ReplayState<'_>,
     uses: impl Iterator<Item = &'u TokenUse>,
@@ -105,15 +110,18 @@ pub(super) fn check<'u>(
     }
 }
 
-/// The times at which each simple token was refreshed and presented.
+/// Records when each simple token was refreshed, and when calls presented it.
 struct TokenTimeline {
     disturbances: UnstablePeriods,
     limits: TokenTimeLimits,
-    /// For each login call, the times at which its own log entry and each refresh of its token were first applied, in
-    /// ascending order and in microseconds.
+    /// Times at which each simple token was issued and refreshed, in microseconds and in ascending order. The map's key
+    /// is the call number of the login that issued the token. Each time is the moment at which the first member applied
+    /// the login's or the refresh's log entry.
     refreshes: BTreeMap<u64, Vec<u64>>,
-    /// For each login call, the send and return times of the calls that presented its token, sorted by send time. The
-    /// return time is `u64::MAX` if the call never returned.
+    /// The times at which each token was in use. The map's key is the call number of the login that issued the token.
+    ///
+    /// The value holds the send time and the return time of every call that presented the token, sorted by send time.
+    /// The return time is `u64::MAX` if the call never returned.
     presented: BTreeMap<u64, Vec<(u64, u64)>>,
 }
 
@@ -209,7 +217,9 @@ fn violation_at(
     }
 }
 
-/// Returns, for each login call, the times at which its own log entry and each refresh of its token were first applied.
+/// Returns the times at which each simple token was issued and refreshed, in microseconds. The map's key is the call
+/// number of the login that issued the token. Each time is the moment at which the first member applied the login's or
+/// the refresh's log entry.
 fn refresh_times(pass: &ReplayState<'_>) -> BTreeMap<u64, Vec<u64>> {
     let mut reports: BTreeMap<u64, Vec<u64>> = BTreeMap::new();
     let mut logins = BTreeMap::new();
@@ -235,7 +245,8 @@ fn refresh_times(pass: &ReplayState<'_>) -> BTreeMap<u64, Vec<u64>> {
     reports
 }
 
-/// Returns the send and return times of the calls that presented each login's token.
+/// Returns the times at which each token was in use. The map's key is the call number of the login that issued the
+/// token. The value holds the send time and the return time of every call that presented the token.
 fn presentation_times(evidence: &IndexedHistory<'_>) -> BTreeMap<u64, Vec<(u64, u64)>> {
     let mut presented: BTreeMap<u64, Vec<(u64, u64)>> = BTreeMap::new();
     for call in evidence.run.calls.values() {

@@ -13,39 +13,48 @@ use crate::record::Outcome;
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
-/// A serializable read that was allowed although its permission or token had been revoked before it was sent.
+/// A serializable read that succeeded although the caller's access had already been revoked when the read was sent. The
+/// revocation either removed a permission or invalidated the caller's token.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct ReadAfterRevocation {
     pub(super) call: u64,
-    /// Log index of the revocation.
+    /// Log index of the change that revoked the caller's access.
     pub(super) revoked_at: u64,
 }
 
-/// Checks the calls that a member answered from a snapshot of its state (a read view) and that have no log entry. It
-/// runs during the replay, and collects results for later checks.
+/// Checks the calls that have no log entry, because a member answered them directly from its own state. Most of these
+/// calls are reads.
+///
+/// The check runs while the raft log is replayed. It also collects results that later checks need.
 #[derive(Debug, Default)]
 pub(super) struct ReadViewChecker {
-    /// `(log index, call number)` for each call that was answered from the state at that index without a log entry,
-    /// sorted by index.
+    /// The calls that a member answered from its own state, without writing a log entry. Each element holds the log
+    /// index of that state and the call number. The list is sorted by log index.
     served: Vec<(u64, u64)>,
-    /// Linearizable calls that were answered from a stale state, grouped by the lowest log index that they should have
-    /// seen.
+    /// Call numbers of the linearizable calls that were answered from a stale state. The map's key is the lowest log
+    /// index whose state the call was allowed to see.
     outdated: BTreeMap<u64, Vec<u64>>,
-    /// Serializable reads that missed a log entry which had been acknowledged before they were sent. The key is the
-    /// highest index that had been acknowledged at that time.
+    /// Call numbers of the serializable reads that were served by a lagging member. Such a read did not see a log entry
+    /// that the cluster had acknowledged before the read was sent. The map's key is the highest log index that had been
+    /// acknowledged at that time.
     lagging: BTreeMap<u64, Vec<u64>>,
-    /// Serializable reads whose response does not match the state at the log index that their member reported. The
-    /// value is the violation to report if the response matches no other permitted index either.
+    /// Serializable reads whose response looks wrong, by call number. The response does not match the state at the log
+    /// index that the member reported for the read.
+    ///
+    /// A later check tries the other log indices from which the member was allowed to serve the read. The map's value
+    /// is the violation to report if none of them matches.
     pub(super) mismatches: BTreeMap<u64, PropertyViolation>,
-    /// Serializable reads that were allowed although their permission or token had been revoked before they were sent.
+    /// Serializable reads that succeeded although the caller's access had already been revoked when the read was sent.
+    /// The revocation either removed a permission or invalidated the caller's token.
     pub(super) stale: Vec<ReadAfterRevocation>,
-    /// Checked calls that needed a token and were accepted.
+    /// The calls that successfully used a token, among the calls that this checker has examined so far. A call is
+    /// listed only if it needed its token.
     pub(super) uses: Vec<TokenUse>,
 }
 
 impl ReadViewChecker {
-    /// Collects the calls that were answered without a log entry, and checks that no member served an older state than
-    /// it had served before.
+    /// Creates the checker, and collects the calls that members answered without writing a log entry. The function also
+    /// checks that no member served an older state than it had served before.
     pub(super) fn of(
         evidence: &IndexedHistory<'_>,
         findings: &mut CheckFindings,
@@ -70,8 +79,8 @@ impl ReadViewChecker {
         checker
     }
 
-    /// Checks that no member serves an older state than it has served before, even after a restart, and that a new
-    /// member serves nothing before it has caught up.
+    /// Checks that reads on one member never go back in time. A member must not serve an older state than it has served
+    /// before, even after a restart. A new member must not serve any read before it has caught up.
     fn check_monotonic_reads(
         &mut self,
         evidence: &IndexedHistory<'_>,
@@ -111,8 +120,11 @@ impl ReadViewChecker {
         }
     }
 
-    /// Checks the calls that were answered from the state at the log indices `indices`, and the stale reads that should
-    /// have seen that state.
+    /// Checks reads against one state of the reference model. `indices` is the range of log indices that have this
+    /// state.
+    ///
+    /// Two groups of calls are checked. The first group was answered from this state. The second group should have seen
+    /// this state, but was answered from an older one.
     pub(super) fn visit_state(
         &mut self,
         pass: &ReplayState<'_>,
@@ -146,7 +158,8 @@ impl ReadViewChecker {
         }
     }
 
-    /// Reports the stale linearizable reads that remain unchecked because the replay stopped before their log index.
+    /// Reports a violation for each stale linearizable read that has not been reported yet. A read is left over if the
+    /// replay of the raft log stopped before the log index that the read should have seen.
     pub(super) fn finish(&self, pass: &ReplayState<'_>, findings: &mut CheckFindings) {
         for call in self
             .outdated
@@ -206,8 +219,11 @@ impl ReadViewChecker {
     }
 }
 
-/// For a serializable read that succeeded on a lagging member, returns the revocation that the member had not applied
-/// yet. Returns `None` if the current model state allows the read too.
+/// Finds out whether a serializable read succeeded only because its member was lagging. This is the case if the member
+/// had not yet applied a change that revoked the caller's access.
+///
+/// Returns the read together with the log index of that revocation. Returns `None` if the reference model's current
+/// state allows the read too.
 fn missed_revocation(pass: &ReplayState<'_>, call: &ClientCall<'_>) -> Option<ReadAfterRevocation> {
     let low = pass.evidence.bounds.of_call(call.number).low;
     let since = match pass.model.decide(call.caller(), call.op) {

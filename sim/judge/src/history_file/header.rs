@@ -7,20 +7,22 @@ use serde::Deserialize;
 /// Maximum number of members in a history. It is far above the size of any real cluster.
 pub const MEMBERS_MAX: u64 = 1_000;
 
-/// Exclusive upper bound of clock drift, in parts per million. A clock that ran slow by this much would stand still.
+/// Limit on the clock drift that a history's header may state, in parts per million. The drift must be strictly below
+/// this value, because a clock that ran slow by this much would stand still.
 const DRIFT_PPM_MAX: u64 = 1_000_000;
 
-/// An additional check of a header, supplied by the caller. To reject the header, it returns the offending field and
-/// the reason.
+/// A function with which the caller adds its own check of a history file's header. The function returns `None` to
+/// accept the header. To reject the header, it returns the name of the invalid field and the reason.
 pub type HeaderCheck<'o> = &'o dyn Fn(&Header) -> Option<(&'static str, String)>;
 
-/// Parses the header line and validates it, also with the caller's check `check_header`.
+/// Parses the header line of a history file and validates it. After the built-in checks, it runs the caller's own check
+/// `check_header`.
 ///
 /// # Errors
 /// Returns an error with the position of the first invalid value.
 pub(super) fn read(line: &str, check_header: HeaderCheck<'_>) -> Result<Header, LineError> {
-    /// The fields that a history file's header has in every format version. They are read first, because a newer
-    /// version may have other fields too.
+    /// The two header fields that exist in every version of the history file format. The reader parses these fields
+    /// first, because the header of a newer version may have fields that the reader does not know.
     #[derive(Deserialize)]
     struct HeaderVersionFields {
         format: String,

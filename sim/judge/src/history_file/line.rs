@@ -9,7 +9,7 @@ use crate::record::{
 use crate::text::Text;
 use serde::Deserialize;
 
-/// Value of a line's `event` field.
+/// The kind of event that one line of a history file describes. It is the value of the JSON field `event`.
 #[derive(Clone, Copy, Debug, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 enum EventKind {
@@ -34,7 +34,8 @@ enum EventKind {
     Over,
 }
 
-/// An event line as parsed, with the fields of all event kinds.
+/// One parsed line of a history file that describes an event. The struct has the fields of every kind of event, so most
+/// fields are optional.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct EventLine {
@@ -76,7 +77,8 @@ pub(super) struct EventLine {
     failure: Option<Box<Failure>>,
 }
 
-/// Takes the value of a required field, or returns an error message if it is missing.
+/// Moves the value out of `field` and returns it. If `field` is `None`, returns an error message which says that the
+/// required field `name` is missing.
 fn take_required<T>(name: &str, field: &mut Option<T>) -> Result<T, String> {
     field
         .take()

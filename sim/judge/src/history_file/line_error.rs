@@ -12,17 +12,18 @@ impl LineError {
         LineError::AtColumn { column: 1, what }
     }
 
-    /// Returns an error located at the value of `field`. `line` must be valid JSON.
+    /// Creates an error that points at the value of the JSON field `field` in `line`. `what` is the error message.
+    /// `line` must be valid JSON.
     pub(super) fn at_field(line: &str, field: &str, what: String) -> LineError {
         let column = column_of(line, field).unwrap_or(1);
         LineError::AtColumn { column, what }
     }
 }
 
-/// Returns the byte column, starting at 1, at which the value of `field` begins in the JSON text `line`.
+/// Returns the column at which the value of `field` begins in the JSON text `line`. Columns count bytes and start at 1.
 ///
-/// A plain text search is enough. Quotes inside a JSON string are escaped, so the quoted name followed by a colon can
-/// only be a field name.
+/// The function searches the text for the quoted field name followed by a colon. This cannot match inside a JSON
+/// string, because quotes inside a string are escaped.
 pub(super) fn column_of(line: &str, field: &str) -> Option<usize> {
     let name = format!("\"{field}\"");
     line.match_indices(&name).find_map(|(at, name)| {

@@ -33,8 +33,8 @@ use std::path::{Path, PathBuf};
 /// Maximum length of a line, in bytes. It is ten times the largest request that a server accepts.
 pub const LINE_BYTES_MAX: usize = 16 << 20;
 
-/// Maximum number of events in a history file. This is enough for about two million calls, which take about 2 GB of
-/// memory when loaded.
+/// Maximum number of events in a history file. This is enough for about two million calls. A history of that size takes
+/// about 2 GB of memory when it is loaded.
 pub const EVENTS_MAX: usize = 10_000_000;
 
 /// Error from reading or writing a history file.
@@ -82,8 +82,8 @@ pub enum HistoryError {
 /// Reads a history from a file.
 ///
 /// # Errors
-/// Returns a [`HistoryError`] for the first defect in the file. Decreasing timestamps and responses without a request
-/// are defects.
+/// Returns a [`HistoryError`] that describes the first problem in the file. For example, timestamps must not decrease,
+/// and every response must follow a request.
 pub fn load_history(path: impl AsRef<Path>) -> Result<History, HistoryError> {
     load_history_unless(path, &|_| None)
 }
@@ -193,12 +193,13 @@ pub(crate) fn io_error(path: &Path, cause: io::Error) -> HistoryError {
     HistoryError::Io { file, cause }
 }
 
-/// Reads the lines of a file, and rejects any line that is incomplete.
+/// Reads a history file line by line. It returns an error for a line that is incomplete, that is, not terminated by a
+/// newline.
 struct LineReader<'a, R> {
     file: &'a Path,
     input: R,
     number: usize,
-    /// Buffer of the current line, reused for the next one.
+    /// Buffer that holds the current line. The same buffer is reused for every line.
     line: Vec<u8>,
 }
 
@@ -219,7 +220,8 @@ impl<R: BufRead> LineReader<'_, R> {
             .map_err(|defect| error(self.file, self.number, defect))
     }
 
-    /// Checks that the trailer's count `declared` equals the number of events `actual`, and that no line follows the trailer.
+    /// Checks the trailer, which is the last line of a history file. The number of events that the trailer states
+    /// (`declared`) must equal the number of events that were read (`actual`). No line may follow the trailer.
     fn check_trailer(&mut self, declared: usize, actual: usize) -> Result<(), HistoryError> {
         if declared != actual {
             let what =
@@ -239,7 +241,8 @@ impl<R: BufRead> LineReader<'_, R> {
     }
 }
 
-/// Decodes a non-empty, newline-terminated line, and returns it without the newline.
+/// Decodes one line of a history file as UTF-8, and returns the line without its newline. Returns an error if the line
+/// is empty, too long, not valid UTF-8 or not terminated by a newline.
 fn decode_line(bytes: &[u8]) -> Result<&str, LineError> {
     let has_newline = bytes.last() == Some(&b'\n');
     if bytes.len() == LINE_BYTES_MAX && !has_newline {

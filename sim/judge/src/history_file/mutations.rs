@@ -6,8 +6,8 @@ use super::*;
 use crate::judgement::verdict_of;
 use crate::verdict::VerdictKind;
 
-/// Returns the simulator's history of a short single-member run with auth enabled, in which one client logs in, puts
-/// and gets.
+/// Returns the bytes of a short history file that the simulator recorded. The cluster in this history has one member,
+/// and auth is enabled. One client logs in, puts a key and gets a key.
 fn recorded() -> Vec<u8> {
     let bytes = include_bytes!("testdata/short.jsonl").to_vec();
     let history = load_history_from(Path::new("h"), bytes.as_slice(), &|_| None).unwrap();

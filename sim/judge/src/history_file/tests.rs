@@ -409,8 +409,8 @@ fn malformed_line_is_reported_with_its_line_number() {
     assert!(text.contains("unknown variant `auth-explode`"), "{text}");
 }
 
-/// Returns the JSON line of an event with the timestamp 7 µs. `text` holds the value of the `event` field, followed by
-/// any further fields.
+/// Returns a history file line for an event at the time 7 µs. `text` is inserted after `"event":` in the JSON object.
+/// It therefore holds the kind of the event, followed by any further fields.
 fn event(text: &str) -> String {
     format!(r#"{{"at_us":7,"event":{text}}}"#)
 }
@@ -449,7 +449,8 @@ fn events_with_missing_unknown_or_invalid_fields_are_rejected() {
     }
 }
 
-/// Asserts that the last line is rejected with `expected`, at the column of the value of `field`.
+/// Loads a history file that consists of a header followed by `lines`, and asserts that loading fails. The error
+/// message must be `expected`. The error must point at the value of the JSON field `field` in the last line.
 #[track_caller]
 fn assert_rejected_at(lines: &[&str], field: &str, expected: &str) {
     let last = lines.last().unwrap();

@@ -14,12 +14,13 @@ pub(super) enum CallCompletion<A> {
     Withdrawn,
 }
 
-/// Converts Jepsen events to the calls and responses of a model.
+/// Converts the events of a Jepsen history to the call and response types of the linearizability model `M`.
 pub(super) trait EventDecoder<M: Model> {
     /// Converts an `:invoke` event to a call.
     fn decode_call(&self, event: &JepsenEvent<'_>) -> Result<M::Call, ParseError>;
 
-    /// Converts the `:ok` or `:fail` event `ended`, which completes the invocation `begun`.
+    /// Decodes the result of a call. `begun` is the call's `:invoke` event, and `ended` is the `:ok` or `:fail` event
+    /// that completed the call.
     fn decode_completion(
         &self,
         begun: &JepsenEvent<'_>,
@@ -84,7 +85,7 @@ pub(super) fn build_history<M: Model>(
 /// event numbers.
 struct LineCounter<'t> {
     text: &'t str,
-    /// Byte offset that was looked up last. The field `line` holds the line number of that offset.
+    /// Byte offset that was most recently converted to a line number. The field `line` holds that line number.
     at: usize,
     line: u64,
 }
@@ -99,7 +100,8 @@ impl<'t> LineCounter<'t> {
         (!events.windows(2).any(share_a_line)).then_some(lines)
     }
 
-    /// Returns the line number of a byte offset. Offsets must not decrease between calls.
+    /// Returns the number of the line that contains the byte offset `at`. The offset must not be lower than the one
+    /// passed to the previous call of this method.
     fn line_of(&mut self, at: usize) -> u64 {
         let passed = self.text[self.at..at].bytes();
         let ends = passed.filter(|byte| *byte == b'\n').count();

@@ -30,7 +30,7 @@ pub(super) enum EdnValue<'t> {
 }
 
 impl EdnForm<'_> {
-    /// Returns a canonical text of the value. Two values have the same text exactly if they are equal.
+    /// Returns a canonical string for this EDN value. Two values have the same string if and only if they are equal.
     pub(super) fn canonical(&self) -> Cow<'_, str> {
         let sorted = |mut parts: Vec<String>| {
             parts.sort_unstable();
@@ -75,7 +75,7 @@ fn normalise_number(word: &str) -> &str {
 pub(super) struct EdnReader<'t> {
     text: &'t str,
     at: usize,
-    /// Current nesting depth.
+    /// Number of EDN values that the reader is currently inside of, that is, the nesting depth.
     depth: usize,
 }
 
@@ -86,8 +86,8 @@ impl<'t> EdnReader<'t> {
         EdnReader { text, at, depth }
     }
 
-    /// Skips whitespace, comments and values discarded with `#_`. Returns the offset and value of the next byte without
-    /// consuming it.
+    /// Returns the byte offset and the value of the next significant byte, without consuming that byte. To get there,
+    /// the method skips whitespace, comments, and any value that follows EDN's discard marker `#_`.
     ///
     /// # Errors
     /// Returns an error if `#_` is not followed by a valid EDN value.
@@ -155,7 +155,8 @@ impl<'t> EdnReader<'t> {
         Ok(EdnForm { at, kind })
     }
 
-    /// Parses EDN values up to the closing bracket `close`. `open` is the length of the opening delimiter in bytes.
+    /// Parses the elements of an EDN collection, up to the closing bracket `close`. `open` is the length of the opening
+    /// delimiter in bytes, for example 1 for `[` and 2 for `#{`.
     fn forms_until(&mut self, close: u8, open: usize) -> Result<Vec<EdnForm<'t>>, ParseError> {
         let begin = self.at;
         self.at += open;

@@ -4,7 +4,8 @@ use super::edn::{EdnForm, EdnValue};
 use super::parse_error::ParseError;
 use std::borrow::Cow;
 
-/// The invocation or completion of a call by a process.
+/// One event of a Jepsen history. It records that a Jepsen process (a client) invoked a call, or that the call
+/// completed.
 #[derive(Debug)]
 pub(super) struct JepsenEvent<'t> {
     /// Byte offset at which the event starts.
@@ -16,10 +17,10 @@ pub(super) struct JepsenEvent<'t> {
     pub(super) f_at: usize,
     pub(super) key: Option<EdnForm<'t>>,
     pub(super) value: Option<EdnForm<'t>>,
-    /// Version of the read/write register, that is, the number of times that it had been changed. `None` if the event's
-    /// value had no version.
+    /// Version of the register in this event, that is, the number of times that the register had been changed. It is
+    /// `None` if the event's `:value` contained no version.
     pub(super) version: Option<u64>,
-    /// The event's `:index`, its position in the original history.
+    /// The event's `:index` field, which is the event's position in the history that Jepsen recorded.
     pub(super) index: Option<u64>,
 }
 
@@ -32,12 +33,15 @@ pub(super) enum EventType {
     Ok,
     /// The call definitely had no effect.
     Fail,
-    /// The outcome is unknown: the call may have taken effect, may do so later, or never.
+    /// Jepsen's `:info` type, which means that the call's outcome is unknown. The call may have taken effect already,
+    /// may take effect later, or may never take effect.
     Info,
 }
 
-/// Returns the text of a keyword (without its colon), symbol, number or string. The parameter `of` is the field name to
-/// show in the error message for any other value.
+/// Returns the text of an EDN keyword, symbol, number or string. A keyword is returned without its leading colon.
+///
+/// Returns an error for any other kind of value. The parameter `of` names the field that is being parsed, and appears
+/// in the error message.
 pub(super) fn name<'t>(form: EdnForm<'t>, of: &str) -> Result<Cow<'t, str>, ParseError> {
     match form.kind {
         EdnValue::Word(word) => Ok(Cow::Borrowed(word.strip_prefix(':').unwrap_or(word))),
@@ -70,7 +74,7 @@ impl EventType {
 }
 
 impl<'t> JepsenEvent<'t> {
-    /// Returns the event's `:value`, which was written or read.
+    /// Returns the event's `:value` field, which holds the value that the call wrote or read.
     ///
     /// # Errors
     /// Returns an error if the event has no `:value`.

@@ -8,9 +8,9 @@ use super::parse_error::ParseError;
 /// File format of a Jepsen history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Format {
-    /// EDN maps, either in sequence or in a vector.
+    /// The file contains one EDN map for each event. The maps either follow one another or are enclosed in one vector.
     Edn,
-    /// Lines of a Jepsen log.
+    /// The file is Jepsen's log output, with one event on each line.
     Log,
 }
 
@@ -43,7 +43,7 @@ impl Format {
         }
     }
 
-    /// Parses the events of a text in this format.
+    /// Parses `text`, which must be in this format, and returns the Jepsen events that it contains.
     pub(super) fn events(self, text: &str) -> Result<Vec<JepsenEvent<'_>>, ParseError> {
         match self {
             Format::Edn => edn_events(text),
@@ -52,7 +52,8 @@ impl Format {
     }
 }
 
-/// Number of leading lines that are searched for a Jepsen log line. Other log output may come first.
+/// Number of lines at the start of a file that format detection searches for a Jepsen log line. More than one line is
+/// searched because other log output may come first.
 const DETECTION_LINES: usize = 100;
 
 fn edn_events(text: &str) -> Result<Vec<JepsenEvent<'_>>, ParseError> {

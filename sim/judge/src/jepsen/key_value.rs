@@ -7,7 +7,7 @@ use super::keys::key;
 use super::parse_error::ParseError;
 use crate::objects::{Content, KeyValue, KeyValueAct, KeyValueAnswer, KeyValueCall};
 
-/// Decodes the events of a key-value store.
+/// Decodes Jepsen's `:get`, `:put` and `:append` events as calls to a key-value store.
 pub(super) struct KeyValueDecoder;
 
 impl EventDecoder<KeyValue> for KeyValueDecoder {
@@ -36,8 +36,8 @@ impl EventDecoder<KeyValue> for KeyValueDecoder {
     }
 }
 
-/// Converts an EDN value to the text stored under a key. `nil`, which some stores return for a missing key, becomes the
-/// empty text.
+/// Converts an EDN value to the string that is stored under a key. Some stores return `nil` for a missing key, so `nil`
+/// becomes the empty string.
 fn content(form: &EdnForm<'_>) -> Content {
     match &form.kind {
         _ if form.is_nil() => Content::default(),

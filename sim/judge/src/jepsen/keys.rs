@@ -22,10 +22,11 @@ pub(super) fn split_keys(events: &mut [JepsenEvent<'_>]) {
     }
 }
 
-/// Returns whether the event's value is consistent with the `[key value]` form.
+/// Returns whether the event's `:value` can be read as a `[key value]` pair.
 ///
-/// The value of a compare-and-set is already a pair, so with a key it becomes `[key [old new]]`. `:fail` and `:info`
-/// events often have no usable value, so they need not have a pair.
+/// A compare-and-set already has a pair as its value, so with a key the value must look like `[key [old new]]`. A
+/// `:fail` or `:info` event often has no usable value, so the function also returns `true` if such an event has no
+/// pair.
 fn is_keyed(event: &JepsenEvent<'_>) -> bool {
     let may_lack_value = matches!(event.stage, EventType::Fail | EventType::Info);
     match event.value.as_ref().and_then(pair) {
@@ -44,8 +45,8 @@ fn pair<'f, 't>(form: &'f EdnForm<'t>) -> Option<&'f [EdnForm<'t>; 2]> {
     }
 }
 
-/// Returns the key that the event accesses, as text. Returns the empty text if the history has no keys because it
-/// describes a single object.
+/// Returns the key that the event accesses, as a string. A history that tests only a single object has no keys, and the
+/// result is then the empty string.
 pub(super) fn key(event: &JepsenEvent<'_>) -> Text {
     match &event.key {
         Some(EdnForm {

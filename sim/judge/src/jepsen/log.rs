@@ -8,10 +8,11 @@ use super::parse_error::ParseError;
 /// Name of the logger that writes the events.
 pub(super) const LOGGER: &str = "jepsen.util";
 
-/// Names of log levels. A line that contains one is recognised as output of another logger.
+/// Names of the log levels. The parser uses them to recognise lines that other loggers wrote. It skips a line that
+/// contains a log level but does not come from Jepsen's event logger.
 const LEVELS: [&str; 5] = ["TRACE", "DEBUG", "INFO", "WARN", "ERROR"];
 
-/// Parses all events of a log.
+/// Parses `text` as a Jepsen log and returns all of its events.
 pub(super) fn events(text: &str) -> Result<Vec<JepsenEvent<'_>>, ParseError> {
     let mut events = Vec::new();
     let mut at = 0;
@@ -30,8 +31,9 @@ pub(super) fn events(text: &str) -> Result<Vec<JepsenEvent<'_>>, ParseError> {
     Ok(events)
 }
 
-/// Parses the event in `text[begin..]`, and records `at` as its byte offset. Returns `None` for an event of Jepsen's
-/// nemesis (fault injector).
+/// Parses one event from a line of a Jepsen log. Parsing starts at byte offset `begin` of `text`. `at` is the byte
+/// offset that is stored as the event's position. Returns `None` if the event comes from Jepsen's fault injector, the
+/// nemesis.
 fn event(text: &str, begin: usize, at: usize) -> Result<Option<JepsenEvent<'_>>, ParseError> {
     let mut reader = EdnReader::new(text, begin);
     let process = name(reader.form()?, "the process")?;

@@ -8,14 +8,14 @@ use super::parse_error::ParseError;
 pub enum Object {
     /// A register with `:read` and `:write`.
     Register,
-    /// A register with `:read`, `:write` and `:cas`.
+    /// A register that supports the operations `:read`, `:write` and `:cas` (compare-and-set).
     CasRegister,
-    /// A store with `:get`, `:put` and `:append`.
+    /// A key-value store that supports the operations `:get`, `:put` and `:append`.
     KeyValue,
 }
 
 impl Object {
-    /// All object types.
+    /// All kinds of data object that a Jepsen history can test.
     pub const ALL: [Object; 3] = [Object::Register, Object::CasRegister, Object::KeyValue];
 
     /// Returns the name by which the command line selects this object type, such as `cas-register`.
@@ -36,8 +36,8 @@ impl Object {
         }
     }
 
-    /// Infers the object type from the events: returns the type that supports the operations of the most events. On a
-    /// tie, the earlier type in `ALL` wins.
+    /// Guesses which kind of data object the events test. Returns the kind that supports the largest number of the
+    /// events' operations. If several kinds tie, the one that comes first in `ALL` is returned.
     pub(super) fn guess(events: &[JepsenEvent<'_>]) -> Object {
         let unknown = |object: &Object| {
             let functions = object.functions();

@@ -3,7 +3,7 @@
 use crate::history_file::HistoryError;
 use std::path::Path;
 
-/// An error message and the byte offset to which it refers.
+/// An error in a Jepsen history. It consists of a message and the byte offset of the problem in the input.
 #[derive(Debug)]
 pub(super) struct ParseError {
     at: usize,

@@ -15,7 +15,7 @@ use crate::verdict::{Verdict, VerdictKind};
 use std::io::Read;
 use std::path::Path;
 
-/// Maximum file size in bytes. It allows about five million calls.
+/// Maximum size of a Jepsen history file, in bytes. This is enough for about five million calls.
 const BYTES_MAX: u64 = 1 << 30;
 
 /// A parsed Jepsen history that is ready to be checked.
@@ -34,11 +34,12 @@ enum DecodedHistory {
 }
 
 impl Recording {
-    /// Reads a history from `input`. If `object` is `None`, the object type is inferred from the calls. `file` is the
-    /// name used in error messages.
+    /// Reads a Jepsen history from `input`. `object` is the kind of data object that the history tests; if it is
+    /// `None`, the kind is inferred from the calls. `file` is the name used in error messages.
     ///
     /// # Errors
-    /// Returns an error if reading fails, or for the first defect, with its position.
+    /// Returns an error if `input` cannot be read or if the history is malformed. For a malformed history, the error
+    /// gives the position of the first problem.
     pub fn read(
         file: &Path,
         input: impl Read,

@@ -9,7 +9,8 @@ use super::parse_error::ParseError;
 use crate::objects::{Register, RegisterAct, RegisterAnswer, RegisterCall};
 use crate::text::Text;
 
-/// Decodes the register events of a history in the given format.
+/// Decodes Jepsen's `:read`, `:write` and `:cas` events as calls to a register. The field holds the file format of the
+/// history.
 pub(super) struct RegisterDecoder(pub(super) Format);
 
 impl EventDecoder<Register> for RegisterDecoder {

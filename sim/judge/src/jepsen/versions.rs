@@ -24,8 +24,10 @@ pub(super) fn split_versions(events: &mut [JepsenEvent<'_>]) -> bool {
     true
 }
 
-/// Returns whether the event's value can be a `[version value]` pair. An invocation has the version `nil`. `:fail` and
-/// `:info` events often have no usable value.
+/// Returns whether the event's `:value` can be read as a `[version value]` pair.
+///
+/// In an `:invoke` event, the version must be `nil`. A `:fail` or `:info` event often has no usable value, so the
+/// function always returns `true` for such an event.
 fn may_have_version(event: &JepsenEvent<'_>) -> bool {
     let pair = event.value.as_ref().and_then(|value| match &value.kind {
         EdnValue::List(forms) => <&[_; 2]>::try_from(forms.as_slice()).ok(),
@@ -42,7 +44,7 @@ fn may_have_version(event: &JepsenEvent<'_>) -> bool {
     }
 }
 
-/// Decodes register events that include versions.
+/// Decodes the Jepsen events of a register whose values are `[version value]` pairs.
 pub(super) struct VersionedRegisterDecoder(pub(super) RegisterDecoder);
 
 impl EventDecoder<VersionedRegister> for VersionedRegisterDecoder {

@@ -9,11 +9,11 @@ use super::partition::HistoryPartition;
 use super::search::{PartitionSearch, REJECTING_STATES_MAX};
 use crate::verdict::Verdict;
 
-/// Maximum number of calls listed in an explanation, one per line.
+/// Maximum number of calls that the explanation of a violation lists. Each call takes one line.
 const LISTED_MAX: usize = 40;
 
-/// Builds the verdict for a partition that cannot be linearized. `blocked` is the index in `part` of the call that fits
-/// nowhere in the order.
+/// Builds the verdict for the history partition `part`, whose calls cannot be linearized. `blocked` is the call that
+/// cannot be put anywhere in the order. It is an index into the partition's list of calls.
 pub(super) fn explain<M: Model>(
     model: &M,
     history: &History<M>,
@@ -56,8 +56,11 @@ pub(super) fn explain<M: Model>(
     }
 }
 
-/// Describes a call that fits nowhere in the linearization, such as `client 2: read 3 (lines 3 to 6) has no place in
-/// the order: the state was 0 or 4 at that time`.
+/// Describes a call that cannot be put anywhere in the linearization. `states_seen` lists the states that the object
+/// could have had during the call.
+///
+/// An example of the result is `client 2: read 3 (lines 3 to 6) has no place in the order: the state was 0 or 4 at that
+/// time`.
 fn describe_blocked_call(call: &str, states_seen: &[String]) -> String {
     let states = match states_seen {
         [] => return format!("{call} has no place in the order"),

@@ -3,20 +3,21 @@
 use super::model::Model;
 use crate::text::Text;
 
-/// A history of calls and their responses. It has no timestamps: the order in which [`invoke`](History::invoke) and
-/// [`answer`](History::answer) are called defines real time.
+/// A history of calls and their responses. The history has no timestamps. Instead, the order in which the program calls
+/// [`invoke`](History::invoke) and [`answer`](History::answer) defines the real-time order of the events.
 pub struct History<M: Model> {
     pub(super) calls: Vec<RecordedCall<M>>,
     /// Word that messages use for the position of an event, such as `event` or `line`.
     pub(super) unit: &'static str,
     /// Number of events recorded so far.
     events: usize,
-    /// Position that messages will show for the next event, such as its line number.
+    /// Position that a verdict will show for the next event that is recorded, for example the event's line number in a
+    /// file.
     position: u64,
 }
 
-/// Handle of a call that awaits its response. If no response is recorded, the outcome is unknown: the call may have
-/// taken effect at any time after it was sent, or never.
+/// Handle of a call that has been sent and has no response yet. If the handle is never used to record a result, the
+/// call's outcome is unknown. The call may then have taken effect at any time after it was sent, or not at all.
 #[derive(Debug)]
 #[must_use = "a call without a recorded response has an unknown outcome"]
 pub struct Pending(usize);
@@ -25,7 +26,8 @@ pub struct Pending(usize);
 pub(super) struct RecordedCall<M: Model> {
     pub(super) client: Text,
     pub(super) call: M::Call,
-    /// Index of the call's invocation event, counted from 0. Messages show `sent_position` instead.
+    /// Index of the call's invocation among the history's events, counted from 0. This index is internal. Verdicts show
+    /// the field `sent_position` instead.
     pub(super) sent: usize,
     pub(super) sent_position: u64,
     pub(super) end: CallOutcome<M::Answer>,
@@ -35,14 +37,15 @@ pub(super) struct RecordedCall<M: Model> {
 pub(super) enum CallOutcome<A> {
     /// The call has no response, so it may or may not have taken effect.
     Unknown,
-    /// The call returned `answer`. `event` is the index of the response event, and `position` is the event or line
-    /// number that messages show for it.
+    /// The call returned the response `answer`. `event` is the index of the response among the history's events.
+    /// `position` is the number that verdicts show for the response, such as its line number.
     Answered {
         answer: A,
         event: usize,
         position: u64,
     },
-    /// The call had no effect and reveals nothing about the state.
+    /// The call definitely had no effect, for example because the server was unreachable. It therefore gives no
+    /// information about the object's state.
     Withdrawn,
 }
 
@@ -53,13 +56,14 @@ impl<M: Model> Default for History<M> {
 }
 
 impl<M: Model> History<M> {
-    /// Creates an empty history. Verdicts identify a call by the number of its invocation event, starting at 1.
+    /// Creates an empty history. Its events are numbered from 1, and a verdict refers to a call by the number of the
+    /// call's invocation event.
     pub fn new() -> Self {
         History::counted_in("event")
     }
 
-    /// Creates an empty history whose verdicts refer to events by the given word, such as `line` in "lines 3 to 6". Set
-    /// the numbers with [`at`](History::at).
+    /// Creates an empty history, and sets the word that verdicts use for the position of an event. For example, if
+    /// `unit` is `line`, a verdict says "lines 3 to 6". Use [`at`](History::at) to set the position of each event.
     pub fn counted_in(unit: &'static str) -> Self {
         History {
             calls: Vec::new(),
@@ -69,8 +73,8 @@ impl<M: Model> History<M> {
         }
     }
 
-    /// Sets the number by which verdicts refer to the next event, such as its line number. Later events continue
-    /// counting from there.
+    /// Sets the position that verdicts show for the next event, for example the event's line number in a file. Each
+    /// later event gets the next higher number, until this method is called again.
     pub fn at(&mut self, place: u64) {
         self.position = place;
     }

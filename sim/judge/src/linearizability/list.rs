@@ -2,10 +2,12 @@
 //! restoring them in reverse order, takes constant time per element (Knuth's dancing links, as in Lowe's
 //! linearizability testers).
 
-/// Sentinel index before the first element and after the last.
+/// Link value which means that there is no neighbour. It is stored as the predecessor of the first element and as the
+/// successor of the last element.
 const NONE: usize = usize::MAX;
 
-/// A doubly linked list of distinct indices below a bound, with constant-time removal and undo.
+/// A doubly linked list of distinct `usize` indices. All indices are below a bound that is fixed when the list is
+/// created. Removing an element takes constant time, and so does undoing the removal.
 #[derive(Debug)]
 pub(crate) struct IndexList {
     after: Vec<usize>,
@@ -33,7 +35,8 @@ impl IndexList {
         list
     }
 
-    /// Returns whether the list was created with `id`, even if `id` has been removed since.
+    /// Returns whether `id` was one of the list's initial elements. The result stays `true` after `id` has been
+    /// removed.
     pub(crate) fn was_created_with(&self, id: usize) -> bool {
         self.member[id]
     }
@@ -48,13 +51,14 @@ impl IndexList {
         to_option(self.after[id])
     }
 
-    /// Unlinks `id`. The element keeps its own links, so that it can be restored.
+    /// Removes `id` from the list. The removed element still remembers its neighbours, so that it can be restored
+    /// later.
     pub(crate) fn remove(&mut self, id: usize) {
         let (before, after) = (self.before[id], self.after[id]);
         self.join(before, after);
     }
 
-    /// Relinks `id`, which must be the most recently removed element.
+    /// Puts `id` back into the list at its old position. `id` must be the most recently removed element.
     pub(crate) fn restore(&mut self, id: usize) {
         let (before, after) = (self.before[id], self.after[id]);
         self.join(before, id);

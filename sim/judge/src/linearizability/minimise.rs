@@ -12,8 +12,8 @@ use super::partition::HistoryPartition;
 use super::search::{PartitionSearch, PartitionSearchResult};
 use std::collections::BTreeSet;
 
-/// Work limits of each search that tests whether a subset of the calls can be linearized. They are small, because a
-/// contradiction among a few responses is either found quickly or not worth the time.
+/// Work limits for one trial of the minimiser. A trial tests whether a subset of the calls can be linearized. The
+/// limits are small, because a contradiction among a few responses is either found quickly or not worth the time.
 const TRIAL_BUDGET: Budget = Budget {
     steps: 200_000,
     states: 200_000,
@@ -22,20 +22,23 @@ const TRIAL_BUDGET: Budget = Budget {
 /// Maximum total number of search steps spent on minimising one counterexample.
 const STEPS_MAX: u64 = 5_000_000;
 
-/// Size up to which a counterexample is minimised by removing one call at a time. For larger sets, the minimiser first
-/// tries to remove larger chunks.
+/// Largest size at which a counterexample counts as small. The minimiser shrinks a small counterexample by removing one
+/// call at a time. For a larger counterexample, it first tries to remove several calls at once.
 const SMALL_SET_MAX: usize = 16;
 
 /// A set of calls whose responses cannot be linearized.
 pub(super) struct Counterexample {
-    /// Indices of the calls in the history.
+    /// The calls that make up the counterexample. Each element is an index into the history's list of calls.
     pub(super) ids: Vec<usize>,
-    /// Whether the set is known to be minimal: ignoring the response of any one call makes the rest linearizable.
+    /// Whether the counterexample is known to be minimal. It is minimal if the calls become linearizable as soon as the
+    /// response of any one call is ignored.
     pub(super) is_minimal: bool,
 }
 
-/// Finds a small subset of the calls `ids` that cannot be linearized. The caller must have established that `ids`
-/// cannot be linearized, and that `blocked` is the call that fits nowhere in the order.
+/// Finds a small counterexample: a subset of the calls `ids` that cannot be linearized.
+///
+/// The caller must already know that the calls `ids` cannot be linearized. `blocked` must be the call that the search
+/// could not put anywhere in the order.
 pub(super) fn minimise<M: Model>(
     model: &M,
     history: &History<M>,
@@ -62,8 +65,8 @@ pub(super) fn minimise<M: Model>(
     Counterexample { ids, is_minimal }
 }
 
-/// Searches for a call whose response is impossible whatever the other calls returned, such as a read of a value that
-/// was never written.
+/// Searches the calls `ids` for a call whose response is impossible on its own, regardless of the responses to the
+/// other calls. An example is a read that returns a value which was never written.
 pub(super) fn find_impossible_response<M: Model>(
     model: &M,
     history: &History<M>,
@@ -115,8 +118,9 @@ impl<'h, M: Model> HistoryMinimiser<'h, M> {
         }
     }
 
-    /// Returns a suffix of the calls `answered` that cannot be linearized, found by doubling the suffix length until
-    /// one fails. Returns all of `answered` if no shorter suffix does.
+    /// Looks for a smaller counterexample at the end of the list `answered`. It tries the last 2 calls, then the last
+    /// 4, and so on. Returns the first of these suffixes that cannot be linearized. If it finds none, it returns all of
+    /// `answered`.
     fn failing_suffix(&mut self, answered: &[usize]) -> BTreeSet<usize> {
         let mut length = 2;
         while length < answered.len() && self.steps_left > 0 {
@@ -132,8 +136,10 @@ impl<'h, M: Model> HistoryMinimiser<'h, M> {
         answered.iter().copied().collect()
     }
 
-    /// Removes all reads except `blocked` from `set`, if the remaining calls still cannot be linearized. Writes are
-    /// kept because a write makes a clearer counterexample than a read of the same value.
+    /// Tries to shrink the counterexample `set` by removing every read except the call `blocked`. Returns the smaller
+    /// set if it still cannot be linearized, and the original set otherwise.
+    ///
+    /// Writes are kept because a write makes a clearer counterexample than a read of the same value.
     fn without_reads(&mut self, set: BTreeSet<usize>, blocked: usize) -> BTreeSet<usize> {
         let ids = set.iter().copied();
         let written: BTreeSet<usize> = ids
@@ -145,8 +151,10 @@ impl<'h, M: Model> HistoryMinimiser<'h, M> {
         }
     }
 
-    /// Shrinks `set` by removing ever smaller chunks of calls, down to single calls, as long as the rest still cannot
-    /// be linearized. Also returns whether the result is known to be minimal.
+    /// Shrinks the counterexample `set` by removing chunks of calls. A chunk is removed only if the remaining calls
+    /// still cannot be linearized. The chunks get smaller in each round, down to single calls.
+    ///
+    /// Returns the remaining calls, and whether they are known to be a minimal counterexample.
     fn remove_chunks(&mut self, mut set: BTreeSet<usize>) -> (BTreeSet<usize>, bool) {
         let mut size = match set.len() {
             0..=SMALL_SET_MAX => 1,
@@ -187,7 +195,8 @@ impl<'h, M: Model> HistoryMinimiser<'h, M> {
         }
     }
 
-    /// Searches for an order that explains the responses of the calls in `set`, treating all other outcomes as unknown.
+    /// Tests whether the calls in `set` can be linearized. The responses of all calls outside `set` are ignored, as if
+    /// their outcomes were unknown.
     fn trial(&mut self, set: &BTreeSet<usize>) -> SubsetSearchResult {
         let part =
             HistoryPartition::new(self.model, self.history, self.ids, |id| set.contains(&id));

@@ -30,17 +30,21 @@ use minimise::find_impossible_response;
 use partition::{HistoryPartition, group_by_part};
 use search::{PartitionSearch, PartitionSearchResult};
 
-/// Default work limits of [`check`]. They correspond to a few seconds and a few hundred megabytes per history.
+/// Default limits on the work that [`check`] does for one history. They allow a few seconds of searching and a few
+/// hundred megabytes of memory.
 pub const BUDGET: Budget = Budget {
     steps: 30_000_000,
     states: 2_000_000,
 };
 
-/// Step limit for each partition (the calls to one key, for example) in the first round of the search. Most violations
-/// are found quickly, so a small limit keeps one expensive partition from using up the budget before the others are
-/// searched.
+/// Step limit for each partition in the first round of the search. A partition holds the calls to one independent
+/// object, such as one key.
+///
+/// Most violations are found quickly. The limit is therefore small, so that one expensive partition cannot use up the
+/// whole budget before the other partitions are searched.
 const FIRST_ROUND_STEPS: u64 = 4_000;
-/// Factor by which the search's step limit per partition grows from one round to the next.
+/// Factor by which the step limit grows after each round of the linearizability search. In each round, every unfinished
+/// partition of the history is searched up to that limit.
 const STEP_GROWTH_FACTOR: u64 = 4;
 
 /// Checks whether a history is linearizable and, if it is not, reports the calls that cannot be ordered.
@@ -82,7 +86,8 @@ pub fn check_within<M: Model>(model: &M, history: &History<M>, budget: Budget) -
     }
 }
 
-/// Checks a history and returns only the kind of the verdict. Explaining a violation can take longer than finding it.
+/// Checks whether a history is linearizable, and returns only the kind of the verdict, without an explanation. This
+/// saves time, because explaining a violation can take longer than finding it.
 pub fn check_briefly<M: Model>(model: &M, history: &History<M>, budget: Budget) -> VerdictKind {
     match search_partitions(model, history, &partitions(model, history), budget) {
         LinearizabilityOutcome::Linearizable => VerdictKind::Ok,
@@ -94,17 +99,19 @@ pub fn check_briefly<M: Model>(model: &M, history: &History<M>, budget: Budget) 
     }
 }
 
-/// Combined result of searching all partitions of a history.
+/// Result of the linearizability search for a whole history. It combines the results for the history's partitions. A
+/// partition holds the calls to one independent object, such as one key.
 enum LinearizabilityOutcome<'p, 'h, M: Model> {
     /// Every partition of the history can be linearized.
     Linearizable,
-    /// The partition `part` cannot be linearized, because its call `blocked` fits nowhere in the order.
+    /// The calls in the history partition `part` cannot be linearized. `blocked` is the index of the call that cannot
+    /// be put anywhere in the order.
     NotLinearizable {
         part: &'p HistoryPartition<'h, M>,
         blocked: usize,
     },
-    /// The calls `ids` cannot be linearized, because call `id` returned a response that is impossible whatever the
-    /// other calls returned, such as a value that was never written.
+    /// The call `id` returned a response that no order of the calls can produce. For example, it read a value that was
+    /// never written. The calls `ids`, which include this call, therefore cannot be linearized.
     ImpossibleResponse { ids: Vec<usize>, id: usize },
     /// The search hit its work limit before it could tell whether this partition is linearizable.
     OverBudget(&'p HistoryPartition<'h, M>),

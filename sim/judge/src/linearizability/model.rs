@@ -2,10 +2,12 @@
 
 use std::hash::Hash;
 
-/// Sequential specification of an object: its behaviour when calls run one at a time, each atomically.
+/// Sequential specification of an object. It describes how the object behaves when calls run one at a time, each
+/// atomically.
 ///
-/// A model describes one independent part of the system. Implement [`part`](Model::part) to separate calls to different
-/// keys, locks or accounts, which makes the check many times faster.
+/// A system may consist of many independent objects, such as keys, locks or accounts. The model then describes only one
+/// of them. Implement [`part`](Model::part) to tell the checker which object each call accesses. This makes the check
+/// many times faster.
 pub trait Model {
     /// A client's request.
     type Call: PartialEq;
@@ -17,10 +19,11 @@ pub trait Model {
     /// Returns the initial state.
     fn begin(&self) -> Self::State;
 
-    /// Returns the state after `call`, or `None` if the call cannot return `answer` in `state`.
+    /// Executes `call` in `state` and returns the resulting state. Returns `None` if `answer` is not a possible
+    /// response to the call in `state`.
     ///
-    /// If `answer` is `None`, the call's outcome is unknown. The method must then return the state that results if the
-    /// call takes effect here.
+    /// If `answer` is `None`, the call's outcome is unknown. The method must then assume that the call takes effect,
+    /// and return the resulting state.
     fn step(
         &self,
         state: &Self::State,
@@ -28,33 +31,39 @@ pub trait Model {
         answer: Option<&Self::Answer>,
     ) -> Option<Self::State>;
 
-    /// Returns whether the call never changes the state, as a read does not. If `answer` is given, this needs to hold
-    /// only for a call with that response. If it is `None`, it must hold for any response.
+    /// Returns whether the call is read-only, which means that it never changes the state.
     ///
-    /// The search uses this only to run faster. Returning `true` for a call that can change a state makes verdicts
-    /// wrong.
+    /// If `answer` is given, the call only has to be read-only when it returns this response. For example, a
+    /// compare-and-set that failed is read-only. If `answer` is `None`, the call must be read-only for every possible
+    /// response.
+    ///
+    /// The search uses this method only to run faster. If the method returns `true` for a call that can change the
+    /// state, verdicts can be wrong.
     fn is_read(&self, _call: &Self::Call, _answer: Option<&Self::Answer>) -> bool {
         false
     }
 
-    /// Returns whether the call is a blind write: it is valid in every state, and always leads to the same state.
+    /// Returns whether the call is a blind write. A blind write is valid in every state, and its resulting state does
+    /// not depend on the previous state.
     ///
-    /// The search uses this only to run faster. Returning `true` for any other call makes verdicts wrong.
+    /// The search uses this method only to run faster. If the method returns `true` for a call that is not a blind
+    /// write, verdicts can be wrong.
     fn is_write(&self, _call: &Self::Call) -> bool {
         false
     }
 
-    /// Returns whether the given read could still return the given response, in this state or a later one, if no blind
-    /// write (see `is_write`) happens first.
+    /// Returns whether a read can still get the given response, starting from the given state. The response may be
+    /// possible in this state or in a later one. Assume that no blind write happens in between (see `is_write`).
     ///
-    /// If it could not, the search backtracks immediately. For example, appends never change the start of a text, so
-    /// they cannot lead from `ab` to a read of `xy`.
+    /// If the method returns `false`, the search backtracks immediately. For example, an append never changes the start
+    /// of a string. If the state is `ab`, no sequence of appends lets a read return `xy`.
     fn can_reach(&self, _state: &Self::State, _read: &Self::Call, _answer: &Self::Answer) -> bool {
         true
     }
 
-    /// Returns the part of the system that the call accesses, such as a key. Calls to different parts must be
-    /// completely independent. By default, all calls belong to one part.
+    /// Returns the name of the independent object that the call accesses, for example its key. The checker treats the
+    /// calls to each object separately, so calls to different objects must not affect each other. By default, all calls
+    /// access the same object.
     fn part<'c>(&self, _call: &'c Self::Call) -> &'c str {
         ""
     }

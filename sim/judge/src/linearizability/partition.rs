@@ -7,56 +7,65 @@ use super::history::{CallOutcome, History};
 use super::model::Model;
 use std::collections::BTreeMap;
 
-/// The calls to one independent part of the system, such as a key.
+/// One partition of a history. It holds the calls to one independent object, such as one key, and can be checked
+/// separately from the other partitions.
 pub(super) struct HistoryPartition<'h, M: Model> {
     /// All calls, in the order in which they were sent.
     pub(super) calls: Vec<PartitionCall<'h, M>>,
     /// Invocation and response events of the calls with a known outcome, in real-time order.
     pub(super) events: Vec<CallEvent>,
-    /// Indices in `calls` of the calls that have an unknown outcome and may change the state, in the order in which
-    /// they were sent. The linearization may leave them out.
+    /// The calls that have an unknown outcome and may change the state. They are optional, because the linearization
+    /// may leave them out. Each element is an index into `calls`. The list is in the order in which the calls were
+    /// sent.
     pub(super) optional: Vec<usize>,
-    /// Index in `events` of the first event after the earliest write with an unknown outcome was sent, or `usize::MAX`
-    /// if there is no such write.
+    /// The point at which the first write with an unknown outcome was sent. The value is an index into `events`, and
+    /// names the first event after that point. It is `usize::MAX` if there is no such write.
     pub(super) first_optional_write: usize,
-    /// Indices in `calls` of the calls that have an unknown outcome and whose effect depends on the previous state,
-    /// such as an append.
+    /// The calls that have an unknown outcome and whose effect depends on the previous state. An append is an example
+    /// of such a call. Each element is an index into `calls`.
     pub(super) dependent: Vec<usize>,
 }
 
-/// A call in a partition, with the data that the search needs.
+/// One call of a history partition, together with the data that the linearizability search needs about the call.
 pub(super) struct PartitionCall<'h, M: Model> {
     /// Index of the call in the history.
     pub(super) id: usize,
     pub(super) call: &'h M::Call,
-    /// The call's response, or `None` if its outcome is unknown, in which case the linearization may leave it out.
+    /// The call's response. It is `None` if the call's outcome is unknown. The linearization may leave out such a call.
     pub(super) answer: Option<&'h M::Answer>,
-    /// Whether the call leaves every state unchanged.
+    /// Whether the call is read-only, which means that it never changes the object's state.
     pub(super) is_read: bool,
-    /// Whether the call is a blind write, which leads to the same state whatever the previous state was.
+    /// Whether the call is a blind write. The state after a blind write does not depend on the state before it.
     pub(super) is_write: bool,
-    /// Index of the call's invocation in the partition's `events`. A call with an unknown outcome has no events there,
-    /// so for it this is the index of the first event after it was sent.
+    /// The point at which the call was sent, as an index into the partition's `events` list. Normally this is the index
+    /// of the call's invocation event. A call with an unknown outcome has no events in this list. For such a call, it
+    /// is the index of the first event after the call was sent.
     pub(super) sent: usize,
-    /// For a call with an unknown outcome, its index in the partition's `optional` list. This is also its position in
-    /// the search's bit set of linearized calls.
+    /// Position of this call in the bit set with which the search tracks the calls that it has linearized. The position
+    /// equals the call's index in the partition's `optional` list. The field is used only if the call's outcome is
+    /// unknown.
     pub(super) bit: usize,
-    /// For a call with an unknown outcome, the index of an earlier identical call with an unknown outcome, if any. The
-    /// search linearizes such identical calls only in the order in which they were sent.
+    /// Index of an earlier call that has the same request as this call, if any. The field is set only if both calls
+    /// have an unknown outcome. The search linearizes such identical calls only in the order in which they were sent.
     pub(super) identical_earlier: Option<usize>,
 }
 
-/// The invocation of, or the response to, a call with a known outcome.
+/// The start or the end of one call, that is, its invocation or its response. Only calls with a known outcome have
+/// these events.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct CallEvent {
     pub(super) call: usize,
     pub(super) is_end: bool,
-    /// Index of the matching event of the same call: the response for an invocation, and the invocation for a response.
+    /// Index of the other event of the same call. If this event is the invocation, the other event is the response, and
+    /// vice versa.
     pub(super) other: usize,
 }
 
-/// Groups the indices of a history's calls by the independent part of the system that they access, such as a key. The
-/// groups are ordered by their first call. Calls that are known to have had no effect are left out.
+/// Splits the calls of a history into independent groups, for example one group for each key. The model's `part` method
+/// decides which group a call belongs to.
+///
+/// Each group is a list of indices into the history's calls. The groups are ordered by their first call. Calls that are
+/// known to have had no effect are left out.
 pub(super) fn group_by_part<M: Model>(model: &M, history: &History<M>) -> Vec<Vec<usize>> {
     let mut parts: Vec<Vec<usize>> = Vec::new();
     let mut known: BTreeMap<&str, usize> = BTreeMap::new();
@@ -76,8 +85,8 @@ pub(super) fn group_by_part<M: Model>(model: &M, history: &History<M>) -> Vec<Ve
 }
 
 impl<'h, M: Model> HistoryPartition<'h, M> {
-    /// Builds a partition from the calls `ids` of a history. A call for which `keep_response` is false is treated as having an
-    /// unknown outcome.
+    /// Builds a partition from some calls of `history`. `ids` holds the indices of these calls. If `keep_response`
+    /// returns false for a call, the call's response is ignored and its outcome counts as unknown.
     pub(super) fn new(
         model: &M,
         history: &'h History<M>,
@@ -146,7 +155,8 @@ impl<'h, M: Model> HistoryPartition<'h, M> {
         part
     }
 
-    /// Returns the most recently added call with an unknown outcome whose request is identical to that of `call`.
+    /// Looks for an earlier call that has the same request as `call` and whose outcome is unknown. Returns the index of
+    /// the most recent such call.
     fn find_identical_earlier(&self, call: usize) -> Option<usize> {
         let wanted = self.calls[call].call;
         let earlier = self.optional.iter().rev().take(IDENTICAL_SCAN_MAX);
@@ -156,6 +166,7 @@ impl<'h, M: Model> HistoryPartition<'h, M> {
     }
 }
 
-/// Maximum number of earlier calls with an unknown outcome that are scanned for an identical request. Overlooking one
-/// slows the search down, but cannot change a verdict.
+/// Maximum number of earlier calls that are compared with a call to find one with an identical request. Only calls with
+/// an unknown outcome are compared. If an identical call is missed because of this limit, the search is slower, but the
+/// verdict stays correct.
 const IDENTICAL_SCAN_MAX: usize = 1_000;

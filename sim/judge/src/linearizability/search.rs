@@ -24,83 +24,98 @@ use std::collections::btree_map;
 use std::hash::Hash as _;
 use xxhash_rust::xxh3::Xxh3;
 
-/// Result of searching for a linearization of one partition of a history.
+/// Result of the search for a linearization of one partition of a history. A partition holds the calls to one
+/// independent object, such as one key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum PartitionSearchResult {
     /// The calls have an order that explains every response.
     Linearizable,
-    /// No valid order exists. All calls that returned before the call `blocked` can be linearized, but `blocked` fits
-    /// nowhere between its invocation and its response.
+    /// The calls cannot be linearized. The search could order every call that returned before the call `blocked`
+    /// returned. However, `blocked` itself cannot take effect at any point between its invocation and its response.
     NotLinearizable {
-        /// Index in the partition of the call that fits nowhere in the order.
+        /// The call that cannot be put anywhere in the linearization. The value is an index into the partition's list
+        /// of calls.
         blocked: usize,
     },
     /// The search hit its step or memory limit before it finished.
     OverBudget,
 }
 
-/// Limit on the memoised data per visited state. Each visit stores the set of calls with an unknown outcome that were
-/// in the linearization, and at most this many sets are kept. Comparing against more is not worth the time.
+/// Maximum number of call sets that the search remembers for one visited state.
+///
+/// Each time the search visits a state, it remembers one set: the calls that have an unknown outcome and are already in
+/// the linearization. Later visits are compared with these sets. Comparing with more sets is not worth the time.
 const SETS_MAX: usize = 16;
 
-/// Number of 64-bit words of a memoised bit set that count as one state against the memory budget, because they use
-/// about as much memory.
+/// Number of 64-bit words that use about as much memory as one stored state. The search stores bit sets with its
+/// visited states. It uses this ratio to count the bit sets against its memory budget, which is given in states.
 const WORDS_PER_STATE: usize = 8;
 
-/// Maximum number of distinct states to record in which the call under investigation was invalid. The explanation of a
-/// violation lists these states.
+/// Maximum number of states that the search records for the explanation of a violation. These are the distinct states
+/// in which the offending call's response was impossible.
 pub(super) const REJECTING_STATES_MAX: usize = 4;
 
-/// A frame on the stack of the backtracking search: a state from which several calls can be tried next.
+/// One frame on the stack of the backtracking search. It holds a state of the object. From this state, the search tries
+/// each possible next call in turn.
 struct BacktrackFrame<S> {
     state: S,
-    /// Length of the linearization when the search reached this point.
+    /// Number of calls that were in the linearization when the search created this stack frame.
     length: usize,
     cursor: NextCallCursor,
-    /// Whether the last call in the linearization has an unknown outcome and led directly to this point.
+    /// Whether the search reached this stack frame from the previous frame by appending exactly one call, and that call
+    /// has an unknown outcome.
     follows_optional: bool,
 }
 
-/// Position from which the search continues to look for the next call to try in one stack frame.
+/// Cursor over the calls that the search can try next from one stack frame. It stores where to continue when the search
+/// backtracks to that frame.
 #[derive(Clone, Copy)]
 enum NextCallCursor {
-    /// Continue at this index in the events of the calls with a known outcome.
+    /// The search continues with the calls that have a known outcome. The value is the index of the next event to look
+    /// at, in the partition's list of events.
     Required(usize),
-    /// Continue among the calls with an unknown outcome. The first value is an index into their list. The second value
-    /// is an event index: only calls that were sent before that event can be tried.
+    /// The search continues with the calls that have an unknown outcome. The first value is the position of the next
+    /// call to try in the list of these calls. The second value is the index of an event. The search may try only calls
+    /// that were sent before this event.
     Optional(usize, usize),
 }
 
-/// State of the search for a linearization of one partition of a history.
+/// A search for a linearization of one partition of a history. A partition holds the calls to one independent object,
+/// such as one key.
 pub(super) struct PartitionSearch<'p, 'h, M: Model> {
     model: &'p M,
     part: &'p HistoryPartition<'h, M>,
-    /// Invocation and response events of the calls that have a known outcome and are not yet in the linearization.
+    /// The events that the search still has to process. These are the invocations and responses of the calls that are
+    /// not yet in the linearization. Only calls with a known outcome have such events.
     waiting: IndexList,
-    /// The linearization so far, as indices of calls.
+    /// The linearization that the search has built so far. Each element is an index into the partition's list of calls.
     order: Vec<usize>,
-    /// A random number for each call (Zobrist hashing). `placed_hash` is the XOR of these numbers for all calls that
-    /// have a known outcome and are in the linearization so far.
+    /// A random number for each call, which serves to hash a set of calls (Zobrist hashing).
+    ///
+    /// The field `placed_hash` is the XOR of these numbers for the calls that are in the linearization so far. Only
+    /// calls with a known outcome are included in that hash.
     call_hashes: Vec<u128>,
     placed_hash: u128,
-    /// Bit set of the calls that have an unknown outcome and are in the linearization so far.
+    /// Bit set that records which calls with an unknown outcome have been added to the linearization so far.
     placed_optional: Vec<u64>,
     visited: BTreeMap<u128, Vec<Box<[u64]>>>,
-    /// Memory used by `visited`, measured in states. A long bit set counts as several states.
+    /// Approximate memory use of the `visited` table, counted in stored states. A state that is stored with a long bit
+    /// set counts as several states.
     visited_size: usize,
     steps: u64,
     budget: Budget,
-    /// Index of the latest response event at which the search had to backtrack. If no linearization exists, that
-    /// event's call is reported as the one that does not fit.
+    /// Furthest point that the search has reached, as the index of a response event. The search had to backtrack at
+    /// this event. If no linearization exists, the call with this response is reported as the call that cannot be
+    /// ordered.
     furthest: usize,
-    /// The call under investigation, if any. The search records the states in which this call is invalid, to explain a
-    /// violation.
+    /// Index of a call for which the search collects details, if any. The search records each state in which this
+    /// call's response is impossible. The explanation of a violation lists these states.
     watched: Option<usize>,
     rejecting_states: Vec<M::State>,
 }
 
 impl<'p, 'h, M: Model> PartitionSearch<'p, 'h, M> {
-    /// Creates a search without running it.
+    /// Creates a search for a linearization of the calls in `part`. The search does not start until `run` is called.
     pub(super) fn new(model: &'p M, part: &'p HistoryPartition<'h, M>, budget: Budget) -> Self {
         let moments: Vec<usize> = (0..part.events.len()).collect();
         let mut rng = Rng(part.calls.len() as u64);
@@ -123,14 +138,15 @@ impl<'p, 'h, M: Model> PartitionSearch<'p, 'h, M> {
         }
     }
 
-    /// Makes the search record the states in which `call` is invalid.
+    /// Selects a call for which the search collects details. The search then records each state in which the response
+    /// of `call` is impossible.
     pub(super) fn watching(mut self, call: usize) -> Self {
         self.watched = Some(call);
         self
     }
 
-    /// Returns the distinct states in which the search tried the call passed to `watching` and found its response
-    /// impossible.
+    /// Returns the states in which the search found the response of one particular call to be impossible. That call
+    /// must have been selected with `watching` before the search ran. Each state is listed only once.
     pub(super) fn rejecting_states(&self) -> &[M::State] {
         &self.rejecting_states
     }
@@ -183,8 +199,11 @@ impl<'p, 'h, M: Model> PartitionSearch<'p, 'h, M> {
         }
     }
 
-    /// Returns the next call to try from `frame`, and the state that it leads to. `before` is the previous stack frame
-    /// if the only call between the two frames has an unknown outcome, and `None` otherwise.
+    /// Returns the next call to try from the stack frame `frame`, together with the state after that call. Returns
+    /// `None` if no call is left to try.
+    ///
+    /// `before` is the previous stack frame. It is given only if exactly one call lies between the two frames and that
+    /// call has an unknown outcome.
     fn next_move(
         &mut self,
         frame: &mut BacktrackFrame<M::State>,
@@ -234,8 +253,10 @@ impl<'p, 'h, M: Model> PartitionSearch<'p, 'h, M> {
         }
     }
 
-    /// Returns whether a call with an unknown outcome may be appended to the linearization: it is not in it yet, and
-    /// any identical earlier call already is.
+    /// Returns whether the search may append `call`, which has an unknown outcome, to the linearization.
+    ///
+    /// The call must not be in the linearization yet. If an identical call was sent earlier, that earlier call must
+    /// already be in the linearization.
     fn is_eligible(&self, call: usize) -> bool {
         let is_used = |call: usize| {
             let bit = self.part.calls[call].bit;
@@ -261,8 +282,10 @@ impl<'p, 'h, M: Model> PartitionSearch<'p, 'h, M> {
         self.model.step(state, entry.call, entry.answer)
     }
 
-    /// Appends to the linearization every read with a known response that can come next and is valid in `state`.
-    /// Returns `false` if one of the remaining reads can never become valid.
+    /// Appends to the linearization every read that can take effect now, in `state`. A read qualifies if real-time
+    /// order allows it to come next and its known response is valid in `state`.
+    ///
+    /// Returns `false` if one of the remaining reads can never become valid, so that the search must backtrack.
     fn place_valid_reads(&mut self, state: &M::State) -> bool {
         let mut next = self.waiting.first();
         while let Some(at) = next {
@@ -299,8 +322,10 @@ impl<'p, 'h, M: Model> PartitionSearch<'p, 'h, M> {
         answer.is_none_or(|answer| self.model.can_reach(state, call, answer))
     }
 
-    /// Returns whether a write that could still be appended to the linearization was sent before the event `end`.
-    /// Writes with an unknown outcome always count. Other writes count if they are not yet in the linearization.
+    /// Returns whether a write that was sent before the event `end` could still be appended to the linearization.
+    ///
+    /// A write with a known outcome qualifies if it is not yet in the linearization. A write with an unknown outcome
+    /// always qualifies.
     fn has_write_before(&self, end: usize) -> bool {
         let moments = std::iter::successors(self.waiting.first(), |at| self.waiting.after(*at));
         let mut before = moments.take_while(|at| *at < end);
@@ -335,8 +360,12 @@ impl<'p, 'h, M: Model> PartitionSearch<'p, 'h, M> {
         }
     }
 
-    /// Records `state` as visited. Returns `false` if the search can skip it. That is the case if an earlier visit had
-    /// linearized the same calls with a known outcome, and a subset of the calls with an unknown outcome.
+    /// Records that the search has reached `state`. Returns `false` if an earlier visit makes this one redundant, so
+    /// that the search can skip it.
+    ///
+    /// An earlier visit to the same state makes this one redundant if two conditions hold. Among the calls with a known
+    /// outcome, both visits have linearized the same calls. Among the calls with an unknown outcome, the earlier visit
+    /// linearized only calls that this visit has linearized too.
     fn visit(&mut self, state: &M::State) -> bool {
         let mut hasher = Xxh3::new();
         state.hash(&mut hasher);

@@ -7,29 +7,32 @@ use crate::record::{Applied, Event, Header, LeaseNote, Op, Outcome, Signed, What
 use crate::text::Text;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Number of one user's writes that must be in flight for [`Mark::RevokeWithEightWritesInFlight`].
+/// Minimum number of writes that one user must have in flight when the user loses a permission, for the coverage point
+/// [`Mark::RevokeWithEightWritesInFlight`] to count.
 const WRITES_IN_FLIGHT: usize = 8;
 
-/// A call, with the facts about it that coverage points depend on.
+/// A client call, together with the facts that the coverage counter needs about it. An example of such a fact is which
+/// members were down when the call was sent.
 struct TrackedCall<'h> {
     member: u64,
     op: &'h Op,
     /// Call number of the login whose token the call presents, if any.
     token: Option<u64>,
     is_open: bool,
-    /// Number of leader elections before the call was sent.
+    /// Number of raft leader elections that had happened before the call was sent.
     elections: u64,
     /// Members that were powered off when the call was sent.
     down: BTreeSet<u64>,
-    /// Log index of the login that issued the call's token, if the member handling the call had not applied that index
-    /// when the call was sent.
+    /// Log index of the login that issued the call's token. The field is set only if the member that handles the call
+    /// had not yet applied this login when the call was sent.
     unapplied_login_index: Option<u64>,
     /// Whether the call's user has been deleted since the call was sent.
     is_user_deleted: bool,
 }
 
 impl TrackedCall<'_> {
-    /// Returns the user whose login issued the call's token.
+    /// Returns the user that the call's token belongs to. The user is looked up in `calls`, in the login that issued
+    /// the token.
     fn token_user<'c>(&self, calls: &BTreeMap<u64, TrackedCall<'c>>) -> Option<&'c Text> {
         match calls.get(&self.token?)?.op {
             Op::Login { user, .. } => Some(user),
@@ -37,47 +40,50 @@ impl TrackedCall<'_> {
         }
     }
 
-    /// Whether the call needs a valid token to succeed. Login and AuthStatus do not.
+    /// Whether the call presented a token that it needs in order to succeed. Login and AuthStatus calls never need a
+    /// token.
     fn needs_token(&self) -> bool {
         self.token.is_some() && !matches!(self.op, Op::Login { .. } | Op::AuthStatus {})
     }
 }
 
-/// Counts coverage points, and tracks the cluster state that is needed to detect them.
+/// Counts how often a history reaches each coverage point, that is, each rare situation that tests should exercise. It
+/// also tracks the cluster state that it needs to recognise these situations.
 #[derive(Default)]
 pub(super) struct CoverageCounter<'h> {
     /// Number of members in the cluster.
     members: u64,
     /// Members that can verify but not sign JWTs.
     verifiers: BTreeSet<u64>,
-    /// JWTs, by the number of the call that issued them.
+    /// All JWTs seen so far. The map's key is the number of the call that issued the JWT.
     signed: BTreeMap<u64, &'h Signed>,
     clocks: MemberClocks,
     counts: BTreeMap<Mark, u64>,
     calls: BTreeMap<u64, TrackedCall<'h>>,
-    /// Call numbers by request id.
+    /// For each request id in a raft proposal, the number of the client call that the proposal belongs to.
     requests: BTreeMap<u64, u64>,
     /// Log index of each login, by the login's call number.
     logins: BTreeMap<u64, u64>,
-    /// User of each valid token, by the log index of the login that issued the token.
+    /// Name of the user that owns each valid token. The map's key is the log index of the login that issued the token.
     tokens: BTreeMap<u64, &'h Text>,
     accounts: AuthAccounts,
     /// Highest index that any member has applied.
     highest_applied: u64,
     /// Applied index of each member.
     applied_indices: BTreeMap<u64, u64>,
-    /// Time and log index of the last auth change that each member applied.
+    /// For each member, the time (in microseconds) and the log index of the last auth change that the member applied.
     last_auth_change: BTreeMap<u64, (u64, u64)>,
     /// Members that are powered off.
     down: BTreeSet<u64>,
     elections: u64,
-    /// Log index of each lease's last renewal, or of its grant.
+    /// For each lease id, the log index of the lease's last renewal. If the lease was never renewed, this is the log
+    /// index of its grant.
     leases: BTreeMap<i64, u64>,
     kv_revision: i64,
 }
 
 impl<'h> CoverageCounter<'h> {
-    /// Creates a counter for a history with this header.
+    /// Creates a coverage counter for one history. `header` is the header of that history.
     pub(super) fn new(header: &Header) -> CoverageCounter<'h> {
         let signed = header.signed.iter();
         CoverageCounter {
@@ -308,8 +314,9 @@ impl<'h> CoverageCounter<'h> {
         }
     }
 
-    /// Counts the coverage point, if any, that a `lease-expire` log entry reaches: either the expiry deleted keys, or
-    /// it had no effect because the lease was renewed after the entry was proposed.
+    /// Counts the coverage point that a `lease-expire` log entry reaches, if any. There are two such coverage points.
+    /// In the first, the expiry deleted keys. In the second, the expiry had no effect, because the lease was renewed
+    /// after the entry was proposed.
     fn on_lease_expiry(&mut self, note: &LeaseNote, kv_revision: i64) {
         let renewed = self.leases.get(&note.lease);
         if renewed.is_some_and(|renewed| *renewed > note.renewed_index) {
@@ -319,7 +326,8 @@ impl<'h> CoverageCounter<'h> {
         }
     }
 
-    /// Applies an accepted auth change and counts the coverage points that it hits.
+    /// Applies an accepted auth change to the counter's copy of the users and roles. Also counts each coverage point
+    /// that the change reaches.
     fn on_auth_change(&mut self, op: &Op) {
         let before = self.accounts.clone();
         self.accounts.perform(op);
@@ -363,7 +371,8 @@ impl<'h> CoverageCounter<'h> {
         self.calls.values().filter(|call| call.is_open)
     }
 
-    /// Returns the numbers of the in-flight calls from `user` that change users, roles or whether auth is enabled.
+    /// Returns the call numbers of the auth changes that `user` has sent and that are still in flight. An auth change
+    /// modifies users or roles, or turns auth on or off.
     fn admin_calls_of(&self, user: &Text) -> Vec<u64> {
         let is_users_change = |call: &TrackedCall<'_>| {
             call.is_open && changes_auth(call.op) && call.token_user(&self.calls) == Some(user)
@@ -375,8 +384,8 @@ impl<'h> CoverageCounter<'h> {
             .collect()
     }
 
-    /// Whether some user has at least [`WRITES_IN_FLIGHT`] writes in flight that the auth state `before` permitted and
-    /// that the current auth state denies.
+    /// Whether the latest auth change revoked the permission for many in-flight writes of one user. "Many" means at
+    /// least [`WRITES_IN_FLIGHT`]. `before` is the auth state before the change.
     fn revokes_many_writes(&self, before: &AuthAccounts) -> bool {
         let mut revoked: BTreeMap<&Text, usize> = BTreeMap::new();
         for call in self.open_calls().filter(|call| is_write(call.op)) {
@@ -391,7 +400,7 @@ impl<'h> CoverageCounter<'h> {
     }
 }
 
-/// Whether the call changes keys, leases, membership, alarms or auth.
+/// Whether the call is a write. A write changes keys, leases, the cluster's membership, alarms or the auth state.
 fn is_write(op: &Op) -> bool {
     match op {
         Op::Put { .. }
@@ -413,7 +422,7 @@ fn is_write(op: &Op) -> bool {
     }
 }
 
-/// Whether the call is a non-streaming read that needs authentication while auth is enabled.
+/// Whether the call is a read for which the caller must be authenticated when auth is enabled. Watches do not count.
 fn is_protected_read(op: &Op) -> bool {
     let is_other = matches!(
         op,
@@ -433,7 +442,7 @@ fn is_protected_read(op: &Op) -> bool {
     !is_write(op) && !is_other
 }
 
-/// Whether the call changes users, roles or whether auth is enabled.
+/// Whether the call is an auth change. An auth change modifies users or roles, or turns auth on or off.
 fn changes_auth(op: &Op) -> bool {
     match op {
         Op::AuthEnable {}

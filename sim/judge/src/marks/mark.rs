@@ -1,35 +1,38 @@
 //! The coverage points and their names.
 
-/// A coverage point: a rare situation that tests should exercise, and whose occurrences in a run are counted. Plans and
-/// reports call coverage points "marks".
+/// A coverage point, which is a rare situation that tests should exercise. The simulator counts how often each of these
+/// situations occurs in a run. Test plans and reports call coverage points "marks", hence the name of this type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Mark {
     /// A login was retried because its user was modified while the password was being verified.
     LoginRepeated,
-    /// A key-value call took effect although the auth revision changed between the lookup of its token and the
-    /// application of its log entry.
+    /// A key-value call took effect although the auth revision changed while the call was in flight. The change
+    /// happened after the member had looked up the call's token, and before the call's log entry was applied.
     AuthChangedInFlight,
-    /// A call succeeded with a token that a different member had issued.
+    /// A call succeeded on one member with a token that another member had issued.
     TokenUsedOnOtherMember,
-    /// A call succeeded with a token so new that, when the call was sent, the receiving member had not yet applied the
-    /// login that issued it.
+    /// A call presented a token that its member did not know yet, and still succeeded. When the call was sent, the
+    /// member had not yet applied the login that issued the token.
     TokenWaited,
-    /// A member returned `Unavailable` for a call because it had still not applied the login that issued the call's
-    /// token.
+    /// A member gave up waiting for a new token to replicate, and returned `Unavailable` for the call. The member had
+    /// still not applied the login that issued the call's token.
     TokenWaitTimedOut,
-    /// A user lost a permission while at least eight writes from that user which needed the permission were in flight.
+    /// A user lost a permission while at least eight of the user's writes were in flight. Each of these writes needed
+    /// the lost permission.
     RevokeWithEightWritesInFlight,
     /// Auth was disabled while valid tokens existed.
     AuthOffWithLiveTokens,
     /// Auth was enabled while a read was in flight.
     EnableDuringRead,
-    /// A login succeeded although a leader was elected while it was in flight.
+    /// A login succeeded although raft elected a leader while the login was in flight.
     LoginOverLeaderChange,
-    /// A member applied two auth changes at consecutive log indices at the same virtual time.
+    /// A member applied two auth changes with no time between them. The changes have consecutive log indices, and the
+    /// member applied both at the same virtual time.
     TwoAuthChangesAtOnce,
     /// A user was deleted and recreated while an auth change sent by that user was in flight.
     AdminRecreatedInFlight,
-    /// A login succeeded while a minority of the members was powered off throughout the call.
+    /// A login succeeded while at least one member, but less than half of the cluster, was powered off. Those members
+    /// were off both when the login was sent and when it returned.
     MinorityDownWithLogins,
     /// A member truncated log entries that conflicted with those of a later leader.
     ConflictingTailRemoved,
@@ -41,7 +44,8 @@ pub enum Mark {
     SnapshotInstalled,
     /// A lease expired, and the expiry deleted attached keys.
     LeaseExpired,
-    /// A lease survived because it was renewed after its expiry had been proposed but before the expiry was applied.
+    /// A renewal saved a lease that was about to expire. The expiry had already been proposed to raft, but the renewal
+    /// was applied first.
     LeaseExpiryOutrun,
     /// A member cancelled a watch.
     WatchEnded,
@@ -49,7 +53,7 @@ pub enum Mark {
     ClaimTooOld,
     /// A call was rejected because its JWT had expired according to the clock of the member that handled it.
     ClaimExpired,
-    /// A member that can verify but not sign JWTs became the leader.
+    /// A member that can only verify JWTs, and cannot sign them, became the raft leader.
     VerifierLeads,
     /// The cluster performed an automatic compaction.
     AutoCompacted,

@@ -23,11 +23,15 @@ use std::collections::BTreeMap;
 
 pub use crate::deprecated::marks_aliases::*;
 
-/// Number of times that a run reached each coverage point (a rare situation) or delay window (a point where the
-/// simulator can delay the server), by name. Names with a count of zero are included, so that a report can show them.
+/// Counts that show which rare situations a simulation run reached, and how often.
+///
+/// Each key is the name of a coverage point or of a delay window. A coverage point is a rare situation that tests
+/// should exercise. A delay window is a place in the server's code where the simulator can add a delay. Names with a
+/// count of zero are included, so that a report can show them.
 pub type CoverageCounts = BTreeMap<String, u64>;
 
-/// Counts how often `history` reaches each coverage point. The result has an entry for every point.
+/// Counts how often `history` reaches each coverage point, that is, each rare situation that tests should exercise. The
+/// result has an entry for every coverage point, even if its count is zero.
 pub fn count(history: &History) -> CoverageCounts {
     let mut counter = CoverageCounter::new(&history.header);
     let unhealed = history.events.iter();

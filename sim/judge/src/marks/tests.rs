@@ -9,7 +9,8 @@ use crate::record::{
     Outcome, Reply, Signed, SignedRules, TokenNote, Watched, What,
 };
 
-/// Builder of a history for coverage tests. Events are one millisecond apart unless `frozen` is set.
+/// Builds a history for the tests of coverage counting. Each event is one millisecond after the previous event. While
+/// the field `frozen` is true, time does not advance.
 #[derive(Default)]
 struct CoverageScript {
     events: Vec<Event>,
@@ -17,8 +18,8 @@ struct CoverageScript {
     calls: u64,
     index: u64,
     frozen: bool,
-    /// Whether new log entries carry the user alice and an outdated auth revision, as if auth had changed after her
-    /// token was looked up.
+    /// Whether the builder gives new log entries the user alice and an outdated auth revision. This imitates an auth
+    /// change that happens after a member has looked up alice's token and before her entry is applied.
     has_stale_auth_revision: bool,
 }
 
@@ -83,7 +84,7 @@ impl CoverageScript {
         })));
     }
 
-    /// Applies the latest log entry on a lagging member.
+    /// Records that the lagging member `member` applies the latest log entry.
     fn catch_up(&mut self, member: u64) {
         self.apply(member, self.index, 100 + self.index, "ok");
     }
@@ -116,8 +117,8 @@ impl CoverageScript {
         });
     }
 
-    /// Returns a cluster with auth enabled, in which `alice` has the role `writer` and may read and write the range
-    /// `[a, b)`.
+    /// Returns a history builder for a cluster that has auth enabled. The user `alice` has the role `writer`, which may
+    /// read and write the key range `[a, b)`.
     fn with_auth() -> CoverageScript {
         let mut script = CoverageScript::default();
         for op in [
@@ -230,7 +231,8 @@ fn unavailable(message: &str) -> Outcome {
     }
 }
 
-/// Asserts that the script's history reaches exactly the coverage points in `expected`, each the given number of times.
+/// Asserts which coverage points the history in `script` reaches. Each coverage point in `expected` must be reached the
+/// given number of times. No other coverage point may be reached.
 #[track_caller]
 fn check(script: CoverageScript, expected: &[(Mark, u64)]) {
     let marks = script.marks();
@@ -368,8 +370,8 @@ fn coverage_counts_auth_disable_only_while_valid_tokens_exist() {
     check(script, &[(Mark::AuthOffWithLiveTokens, 1)]);
 }
 
-/// Commits a log entry that no client proposed, with the result `decision`. `make` fills in each member's record of the
-/// entry.
+/// Commits a log entry that no client proposed, such as a token expiry. The entry gets the result `decision`. The
+/// callback `make` is called once for each member's record of the entry, and fills in the remaining fields.
 fn commit_internal(script: &mut CoverageScript, decision: &str, make: impl Fn(&mut Applied)) {
     script.commit(0, decision);
     for event in script.events.iter_mut().rev().take(2) {

@@ -10,21 +10,24 @@ use imbl::OrdMap;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// Name of the role that has all permissions, and of the user that must hold it while auth is enabled.
+/// The name `root`. It is the name of the role that has all permissions. It is also the name of the user that must have
+/// this role while auth is enabled.
 const ROOT: &str = "root";
 
-/// A user in the reference model: the password, the roles, and the auth revision at which the password was set.
+/// A user in the reference model. It stores the user's password, the user's roles, and the auth revision at which the
+/// password was set.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct UserAccount {
     /// The user's password as the history records it. The model only compares it for equality.
     pub password: Text,
     roles: BTreeSet<Text>,
-    /// Auth revision after the user's creation or last password change, whichever is later.
+    /// Auth revision just after the user's current password was set. The password was set either when the user was
+    /// created or by the last password change.
     pub password_revision: u64,
 }
 
-/// The reference model's auth state except for tokens: users, roles, the auth revision and whether auth is enabled.
-/// Clones share their data, so cloning is cheap.
+/// The part of the reference model that holds the users, the roles, the auth revision and whether auth is enabled.
+/// Tokens are stored elsewhere. Clones share their data, so cloning is cheap.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct AuthAccounts {
     enabled: bool,
@@ -68,16 +71,17 @@ impl AuthAccounts {
         self.generation
     }
 
-    /// Returns the auth revision just after the last AuthDisable. Tokens that were issued at a lower auth revision are
-    /// invalid for every user.
+    /// Returns the lowest auth revision at which a token that is still valid can have been issued. This is the auth
+    /// revision just after the last AuthDisable, because AuthDisable invalidates the tokens of all users.
     pub(crate) fn epoch_floor(&self) -> u64 {
         self.epoch_floor
     }
 
     /// Returns a hash of the auth state. Collisions are negligible.
     ///
-    /// The hash ignores the auth revision at which each user's tokens were last invalidated (the user's credential
-    /// epoch). States that differ only in this are equivalent for code that tracks the validity of tokens separately.
+    /// The hash leaves out one detail: the auth revision at which each user's tokens were last invalidated. Two states
+    /// that differ only in this detail get the same hash. Code that compares hashes must therefore track the validity
+    /// of tokens separately.
     pub(crate) fn fingerprint(&self) -> u128 {
         let mut hasher = FingerprintHasher::of("accounts");
         hasher.number(u64::from(self.enabled));
@@ -97,9 +101,10 @@ impl AuthAccounts {
             .is_some_and(|user| user.password == password)
     }
 
-    /// Returns the user's credential epoch: the auth revision after the most recent of the user's creation, the user's
-    /// last password change and the last AuthDisable. Tokens from an earlier epoch are invalid. Returns `None` if there
-    /// is no such user.
+    /// Returns the user's current credential epoch, or `None` if the user does not exist.
+    ///
+    /// A new epoch begins when the user is created, when the user's password changes, and when auth is disabled. The
+    /// epoch is identified by the auth revision just after that change. Tokens from an earlier epoch are invalid.
     pub(crate) fn epoch(&self, name: &str) -> Option<u64> {
         self.user(name)
             .map(|user| user.password_revision.max(self.epoch_floor))
@@ -121,7 +126,8 @@ impl AuthAccounts {
             .is_some_and(|user| user.roles.contains(role))
     }
 
-    /// Whether the user may write (if `to_write` is true) or read (otherwise) every key in the key range `span`.
+    /// Whether the user `name` has permission for every key in the key range `span`. The method checks write permission
+    /// if `to_write` is true, and read permission otherwise.
     pub(crate) fn allows(&self, name: &str, to_write: bool, span: &KeyRange) -> bool {
         let Some(user) = self.user(name) else {
             return false;
@@ -184,7 +190,8 @@ impl AuthAccounts {
         self.grants(role)
     }
 
-    /// Checks the preconditions of an authorised auth call.
+    /// Checks the preconditions of a call to etcd's Auth API, for example that the named user exists. The caller's
+    /// permission must already have been checked.
     ///
     /// # Errors
     /// Returns the error for the first precondition that fails.
@@ -393,7 +400,8 @@ impl AuthAccounts {
         }
     }
 
-    /// Increments the auth revision and the counter of auth changes, and returns the new auth revision.
+    /// Records one auth change. It increments both the auth revision and the separate counter of auth changes. Returns
+    /// the new auth revision.
     fn advance(&mut self) -> u64 {
         self.generation += 1;
         self.revision += 1;

@@ -45,9 +45,11 @@ impl ReferenceModel {
         }
     }
 
-    /// Whether `op` is rejected if the caller's JWT claims an auth revision older than the current one. This holds for
-    /// every key-value call. It holds for a lease call only if the call affects attached keys and the user is not an
-    /// administrator.
+    /// Whether `op` requires the caller's JWT to claim the current auth revision. If so, a JWT with an older auth
+    /// revision is rejected.
+    ///
+    /// Every key-value call requires this. A lease call requires it only if the call affects keys that are attached to
+    /// the lease and the user is not an administrator.
     fn needs_current_revision(&self, user: &str, op: &Op, expanded: &Op) -> bool {
         match op {
             Op::LeaseGrant { .. }
@@ -64,18 +66,19 @@ impl ReferenceModel {
     }
 }
 
-/// Whether the call concerns keys or leases.
+/// Whether the call is a key-value call, a watch or a lease call.
 fn touches_keys(op: &Op) -> bool {
     op.is_data() || op.is_about_leases() || matches!(op, Op::Watch { .. } | Op::WatchWith { .. })
 }
 
-/// Whether the call needs an authenticated caller but no permission. This applies to calls that inspect the cluster.
+/// Whether the call only needs an authenticated caller, and no particular permission. This is true of the calls that
+/// list members, list alarms or get a member's status.
 fn needs_identity_only(op: &Op) -> bool {
     matches!(op, Op::MemberList { .. } | Op::Alarms {} | Op::Status {})
 }
 
 impl AuthAccounts {
-    /// Whether `user` has the permission for `op` while auth is enabled.
+    /// Whether `user` has permission to execute `op`, assuming that auth is enabled.
     pub(crate) fn may(&self, user: &str, op: &Op) -> bool {
         match op {
             Op::AuthStatus {} | Op::Login { .. } => true,
@@ -96,8 +99,10 @@ impl AuthAccounts {
         }
     }
 
-    /// Whether `user` has permission for every key in the key-value call `op`. Both branches of a transaction are
-    /// checked, because otherwise a denial would reveal which branch the compare conditions selected.
+    /// Whether `user` has permission for every key that the key-value call `op` accesses.
+    ///
+    /// For a transaction, both branches are checked. If only the executed branch were checked, a denial would reveal
+    /// which branch the comparisons had selected.
     fn may_touch(&self, user: &str, op: &Op) -> bool {
         let may_read = |key: &str, end: &str| self.allows(user, false, &KeyRange::new(key, end));
         let may_write = |key: &str, end: &str| self.allows(user, true, &KeyRange::new(key, end));

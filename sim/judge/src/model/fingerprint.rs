@@ -16,13 +16,14 @@ impl FingerprintHasher {
         hasher
     }
 
-    /// Adds a string with a length prefix, so that different field lists have different encodings.
+    /// Adds a string to the input of the hash. The string's length is added first, so that `"ab", "c"` and `"a", "bc"`
+    /// give different inputs.
     pub(crate) fn text(&mut self, text: &str) {
         self.number(text.len() as u64);
         self.0.extend_from_slice(text.as_bytes());
     }
 
-    /// Adds a number.
+    /// Adds a number to the input of the hash.
     pub(crate) fn number(&mut self, number: u64) {
         self.0.extend_from_slice(&number.to_le_bytes());
     }

@@ -7,11 +7,11 @@ use crate::text::Text;
 use std::borrow::Cow;
 
 impl Keyspace {
-    /// Returns `op` extended with an explicit put or get for each key that it affects through a lease. The result is
-    /// used only for permission checks.
+    /// Returns a version of `op` for permission checks, which also names the keys that `op` affects through a lease.
+    /// For each such key, it contains an explicit put or get.
     ///
-    /// Attaching a key to a lease, renewing the lease and revoking it all affect when the lease's keys are deleted, so
-    /// they need write permission on all of those keys.
+    /// Three operations need write permission on all keys of a lease: attaching a key to the lease, renewing the lease,
+    /// and revoking it. The reason is that each of them affects when keys of the lease are deleted.
     pub(crate) fn with_leased_keys<'o>(&self, op: &'o Op) -> Cow<'o, Op> {
         if !op.is_about_leases() {
             return Cow::Borrowed(op);
@@ -66,12 +66,14 @@ impl Keyspace {
         }
     }
 
-    /// Returns a put for each key that is attached to `lease`.
+    /// Returns one Put operation for each key that is attached to `lease`. The operations are used only to check write
+    /// permission on these keys.
     fn puts_of_attached_keys(&self, lease: i64) -> Vec<Op> {
         self.leases.keys(lease).into_iter().map(put).collect()
     }
 
-    /// Executes a lease grant, revocation or renewal as the entry at `index`.
+    /// Executes a LeaseGrant, LeaseRevoke or LeaseKeepAlive call, and returns its response. `index` is the index of the
+    /// call's log entry.
     pub(super) fn perform_on_lease(&mut self, index: u64, op: &Op) -> Reply {
         let ttl = match op {
             Op::LeaseGrant { lease, ttl } => {
@@ -189,7 +191,8 @@ mod tests {
     const BOB: Caller = Caller::Bearer { login: 101 };
     const ROOT: Caller = Caller::Bearer { login: 102 };
 
-    /// Returns a model with auth enabled, in which alice may write `[a, c)` and read `a`, and bob may write `[b, d)`.
+    /// Returns a reference model that has auth enabled. Alice may write the key range `[a, c)` and read the key `a`.
+    /// Bob may write the key range `[b, d)`.
     fn model() -> ReferenceModel {
         let mut model = ReferenceModel::new();
         let mut index = 0;

@@ -9,16 +9,17 @@ use imbl::OrdMap;
 /// Maximum lease TTL, in seconds (etcd's `server/lease/lessor.go`).
 pub(super) const TTL_MAX: i64 = 9_000_000_000;
 
-/// A live lease in the model.
+/// A lease that currently exists in the reference model.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct ModelLease {
     /// Granted TTL, in seconds.
     pub(super) ttl: i64,
-    /// Log index of the last renewal, or of the grant.
+    /// Log index of the lease's last renewal. If the lease was never renewed, this is the log index of its grant.
     pub(super) renewed_index: u64,
 }
 
-/// All live leases, and the lease to which each leased key is attached.
+/// The reference model's table of leases. It stores all live leases. It also stores which lease each key is attached
+/// to.
 #[derive(Clone, Debug, Default)]
 pub(super) struct LeaseTable {
     pub(super) live: OrdMap<i64, ModelLease>,
@@ -46,7 +47,8 @@ impl LeaseTable {
         attached.map(|(key, _)| key.clone()).collect()
     }
 
-    /// Checks the call's lease preconditions: the TTL limit, and whether the lease must or must not exist.
+    /// Checks the preconditions of a call that concern leases. A new lease must not exceed the maximum TTL, and its id
+    /// must be unused. A lease that the call revokes or attaches a key to must exist.
     pub(super) fn check(&self, op: &Op) -> Result<(), Refusal> {
         let is_known = |lease: &i64| self.live.contains_key(lease);
         match op {

@@ -13,15 +13,18 @@ pub(super) struct Membership {
     /// Added members that have not been promoted to voters.
     learners: OrdSet<u64>,
     removed: OrdSet<u64>,
-    /// Nodes with an active NOSPACE alarm, whether or not they are members.
+    /// Nodes that have an active NOSPACE alarm. A node in this set need not be a member of the cluster, because an
+    /// alarm can be raised for any node.
     no_space: OrdSet<u64>,
-    /// Nodes for which a NOSPACE alarm was raised before they joined the cluster. A node gets a new member id when it
-    /// joins, so no later call can disarm the alarm under its old id.
+    /// Nodes for which a NOSPACE alarm was raised before they joined the cluster. Such an alarm stays active for ever.
+    /// It was raised under the node's old member id, and the node gets a new id when it joins, so no later call can
+    /// disarm the alarm.
     no_space_before_join: OrdSet<u64>,
 }
 
 impl Membership {
-    /// Returns the names of the current members in order, or an empty list if the initial members are unknown.
+    /// Returns the names of the current members, sorted by member number. Returns an empty list if the cluster's
+    /// initial members are unknown.
     pub(super) fn names(&self) -> Vec<Text> {
         if self.initial.is_empty() {
             return Vec::new();
@@ -37,7 +40,8 @@ impl Membership {
             .collect()
     }
 
-    /// Checks the preconditions of an authorised membership change.
+    /// Checks the preconditions of a membership change, for example that the member to promote is a learner. The
+    /// caller's permission must already have been checked.
     pub(super) fn check(&self, op: &Op) -> Result<(), Refusal> {
         match op {
             Op::MemberAdd { new, .. } if self.added.contains(new) => Err(Refusal::MemberKnown),
@@ -54,7 +58,7 @@ impl Membership {
         }
     }
 
-    /// Rejects a call that may write new data while a NOSPACE alarm is active.
+    /// Returns an error if a NOSPACE alarm is active and the call may write new data.
     pub(super) fn check_space(&self, op: &Op) -> Result<(), Refusal> {
         let has_space = self.no_space.is_empty() && self.no_space_before_join.is_empty();
         if has_space || !writes(op) {
@@ -95,8 +99,8 @@ impl Membership {
     }
 }
 
-/// Whether the call may write new data, and is therefore rejected under a NOSPACE alarm. A transaction counts if either
-/// branch may write.
+/// Whether the call may write new data. Such a call is rejected while a NOSPACE alarm is active. A transaction may
+/// write new data if either of its branches may.
 fn writes(op: &Op) -> bool {
     match op {
         Op::Put { .. } | Op::PutWith { .. } | Op::LeaseGrant { .. } => true,
@@ -111,8 +115,8 @@ fn writes(op: &Op) -> bool {
 mod tests {
     use super::*;
 
-    /// Runs the membership changes `ops` in order on a new model, applying those that are accepted. Returns the result
-    /// of each.
+    /// Runs the membership changes `ops` in order, starting from an empty `Membership`. A change is applied only if it
+    /// is accepted. Returns the result of each change.
     fn changes<const N: usize>(ops: [Op; N]) -> [Result<(), Refusal>; N] {
         let mut members = Membership::default();
         ops.map(|op| {

@@ -38,11 +38,12 @@ pub(crate) enum Caller {
     Anonymous,
     /// A caller that presents a token or a certificate.
     Bearer {
-        /// Call number of the login that issued the token, or the number assigned to the certificate.
+        /// Id of the caller's credential. For a token, this is the call number of the login that issued the token. For
+        /// a client certificate, it is the number that the checker assigned to the certificate.
         login: u64,
     },
-    /// A token holder whose call is already waiting for a lock or an election. The call stays authorised even if the
-    /// token expires during the wait.
+    /// A caller with a token whose call is already waiting to acquire a lock or to win an election of etcd's Election
+    /// service. The call stays authorised even if the token expires during the wait.
     Waiter {
         /// Call number of the login that issued the token.
         login: u64,
@@ -50,8 +51,8 @@ pub(crate) enum Caller {
 }
 
 impl Caller {
-    /// Converts a caller with a credential to `Caller::Waiter`, which stays authorised after its token expires. Returns
-    /// other callers unchanged.
+    /// Returns this caller as a `Caller::Waiter`, that is, as a client that is already waiting for a lock or an
+    /// election. Such a client stays authorised after its token expires. An anonymous caller is returned unchanged.
     pub(crate) fn waiting(self) -> Caller {
         match self {
             Caller::Bearer { login } => Caller::Waiter { login },
@@ -60,8 +61,8 @@ impl Caller {
     }
 }
 
-/// Reference model of the replicated state after one log index. It uses persistent data structures, so cloning is cheap
-/// at any size.
+/// The checker's reference model of the replicated state, as it is at one log index. The model uses persistent
+/// (structurally shared) collections, so cloning it is cheap at any size.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ReferenceModel {
     accounts: AuthAccounts,
@@ -77,7 +78,7 @@ impl ReferenceModel {
         ReferenceModel::default()
     }
 
-    /// Creates the state of a new cluster with the given token limits.
+    /// Creates the reference model of a new cluster. `rules` sets the token TTL and the limits on the number of tokens.
     pub(crate) fn with_rules(rules: TokenRules) -> Self {
         ReferenceModel {
             tokens: TokenTable::new(rules),
@@ -135,9 +136,11 @@ impl ReferenceModel {
         self.members.check(op)
     }
 
-    /// Checks the preconditions of an authorised call against the key-value store, the users and the roles.
-    /// Preconditions on cluster membership are not checked, because the membership is unknown without the members'
-    /// records.
+    /// Checks the preconditions of a call that concern keys, users and roles. The caller's permission must already have
+    /// been checked.
+    ///
+    /// Preconditions that concern the cluster's membership are not checked. The membership is unknown in a history that
+    /// contains only the clients' calls.
     ///
     /// # Errors
     /// Returns the error for the first precondition that fails.
@@ -155,10 +158,11 @@ impl ReferenceModel {
         Ok(self.look_up(op))
     }
 
-    /// Issues a simple token at log index `index` for the login call `login`, which presented `password` for `user`.
+    /// Issues a simple token for a login whose log entry is at `index`. `login` is the call number of the login, and
+    /// `user` and `password` are the credentials that it presented.
     ///
-    /// `since` is the lowest log index at which the member may have verified the password. Returns whether the password
-    /// was correct at some index from `since` to `index`.
+    /// Returns whether the password was correct at some log index from `since` to `index`. `since` is the lowest log
+    /// index at which the member may have verified the password.
     pub(crate) fn issue(
         &mut self,
         index: u64,
@@ -173,8 +177,10 @@ impl ReferenceModel {
         was_correct
     }
 
-    /// Issues a JWT for the login call `login`. The JWT claims the auth revision that is current at log index `index`.
-    /// Returns whether the password was correct at some index from `since` to `index`.
+    /// Issues a JWT for a login whose log entry is at `index`. `login` is the call number of the login. The JWT claims
+    /// the current auth revision.
+    ///
+    /// Returns whether `password` was the password of `user` at some log index from `since` to `index`.
     pub(crate) fn issue_jwt(
         &mut self,
         index: u64,
@@ -190,7 +196,8 @@ impl ReferenceModel {
         was_correct
     }
 
-    /// Makes the model accept a JWT on the basis of its claims alone, without a login. A forged JWT is not registered.
+    /// Registers a JWT with the reference model, so that the model accepts it on the basis of its claims alone. No
+    /// login is needed. If the JWT is forged, the method does nothing.
     pub(crate) fn register_jwt(&mut self, signed: &Signed) {
         if !signed.forged {
             let token = IssuedToken {
@@ -208,8 +215,8 @@ impl ReferenceModel {
         }
     }
 
-    /// Registers a client certificate for `user`. `number` identifies the certificate, and must differ from every call
-    /// number because call numbers identify tokens.
+    /// Registers a client certificate for `user`. `number` is the id of the certificate. It must differ from every call
+    /// number, because the model uses call numbers as the ids of tokens.
     pub(crate) fn register_certificate(&mut self, number: u64, user: &str) {
         let certificate = IssuedToken {
             is_certificate: true,
@@ -232,7 +239,8 @@ impl ReferenceModel {
         }
     }
 
-    /// Executes a call that [`ReferenceModel::decide`] has accepted, as the entry at `index`.
+    /// Executes a call and returns its response. [`ReferenceModel::decide`] must already have accepted the call.
+    /// `index` is the index of the call's log entry.
     pub(crate) fn perform(&mut self, index: u64, op: &Op) -> Reply {
         match op {
             Op::Put { .. }
@@ -296,27 +304,31 @@ impl ReferenceModel {
         }
     }
 
-    /// Applies a `lease-expire` entry.
+    /// Applies a `lease-expire` log entry to the model.
     pub(crate) fn expire_lease(&mut self, note: &LeaseNote) {
         self.keys.expire_lease(note);
     }
 
-    /// Returns the token that the login call numbered `login` issued, if any.
+    /// Returns the token that a login issued, if it issued one. `login` is the call number of that login.
     pub(crate) fn token(&self, login: u64) -> Option<&IssuedToken> {
         self.tokens.get(login)
     }
 
-    /// Whether the token issued by the login call `login` is valid. It is not if it has expired or been evicted, or if
-    /// its user's password has changed, the user was deleted or auth was disabled since it was issued.
+    /// Whether the token that the login call `login` issued is still valid.
+    ///
+    /// A token becomes invalid when it expires or is evicted. It also becomes invalid when its user is deleted, when
+    /// its user's password changes, and when auth is disabled.
     pub(crate) fn is_token_valid(&self, login: u64) -> bool {
         self.token(login)
             .is_some_and(|token| token.invalidation.is_none())
             && self.is_of_current_epoch(login)
     }
 
-    /// Whether the token issued by the login call `login` belongs to its user's current credential epoch: since it was
-    /// issued, the user has not been deleted or given a new password, and auth has not been disabled. Expiry is not
-    /// considered.
+    /// Whether a token has survived all auth changes since it was issued. `login` is the call number of the login that
+    /// issued the token.
+    ///
+    /// Three changes invalidate a token, and so end its "epoch": deleting its user, changing its user's password, and
+    /// disabling auth. The method does not check whether the token has expired.
     fn is_of_current_epoch(&self, login: u64) -> bool {
         let held = self.token(login);
         if held.is_some_and(|token| token.is_certificate) {
@@ -346,15 +358,18 @@ impl ReferenceModel {
         self.tokens.can_issue(user)
     }
 
-    /// Applies the `token-refresh` entry at `index`. A refresh of an invalidated token has no effect.
+    /// Applies a `token-refresh` log entry at log index `index`. `notes` lists the tokens to refresh. Refreshing a
+    /// token that has already been invalidated has no effect.
     pub(crate) fn refresh(&mut self, index: u64, notes: &[TokenNote]) {
         for note in notes {
             self.tokens.refresh(note.login_index, index);
         }
     }
 
-    /// Applies the `token-expire` log entry at `index`, and returns the call numbers of the logins whose tokens it
-    /// expired. A token that was refreshed after the entry was proposed stays valid.
+    /// Applies a `token-expire` log entry at log index `index`. `notes` lists the tokens that the entry names. A listed
+    /// token stays valid if it was refreshed after the entry was proposed.
+    ///
+    /// Returns the tokens that expired. Each token is identified by the call number of its login.
     pub(crate) fn expire(&mut self, index: u64, notes: &[TokenNote]) -> Vec<u64> {
         let mut ended = Vec::new();
         for note in notes {

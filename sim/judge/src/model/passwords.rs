@@ -8,7 +8,7 @@ use crate::text::Text;
 use imbl::{OrdMap, Vector};
 use std::ops::RangeInclusive;
 
-/// A user's password from one log index until the user's next record.
+/// One change of a user's password. The record applies from its log index until the next record for the same user.
 #[derive(Clone, Debug)]
 struct PasswordRecord {
     index: u64,
@@ -16,17 +16,19 @@ struct PasswordRecord {
     user: Option<(Text, u64)>,
 }
 
-/// Records, by log index, each user's passwords and the auth revisions at which the user's tokens were invalidated.
+/// The history of every user's password along the raft log. It records the log index at which each password was set. It
+/// also records each auth revision at which a user's earlier tokens became invalid.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct PasswordHistory {
     users: OrdMap<Text, Vector<PasswordRecord>>,
-    /// For each AuthDisable, its log index and the auth revision after it. From that index on, no user's credential
-    /// epoch is lower than this revision.
+    /// One element for each AuthDisable call: its log index, and the auth revision just after it. From that log index
+    /// on, every token that was issued at a lower auth revision is invalid.
     floors: Vector<(u64, u64)>,
 }
 
 impl PasswordHistory {
-    /// Records the effect of `op`, the entry at `index`. `accounts` is the state after that entry.
+    /// Updates the password history for the auth change `op`, whose log entry is at `index`. `accounts` is the auth
+    /// state after this change.
     pub(super) fn record(&mut self, index: u64, op: &Op, accounts: &AuthAccounts) {
         match op {
             Op::UserAdd { user, .. }
@@ -45,9 +47,11 @@ impl PasswordHistory {
         }
     }
 
-    /// Returns the credential epochs in which `password` was the user's password, within the range of log indices
-    /// `window`, oldest first. An epoch is identified by the auth revision at which it began, through the user's
-    /// creation, a password change or AuthDisable.
+    /// Returns the credential epochs in which `user` had the password `password`, oldest first. Only the log indices in
+    /// `window` are considered.
+    ///
+    /// A new epoch begins when the user is created, when the user's password changes, and when auth is disabled. An
+    /// epoch is identified by the auth revision at which it began.
     pub(crate) fn epochs_with(
         &self,
         user: &str,
@@ -72,7 +76,8 @@ impl PasswordHistory {
         epochs
     }
 
-    /// Returns the last log index in the range `window` at which `password` was the user's password.
+    /// Returns the last log index at which `user` had the password `password`. Only the log indices in `window` are
+    /// considered.
     pub(crate) fn last_with(
         &self,
         user: &str,
@@ -83,8 +88,8 @@ impl PasswordHistory {
         intervals.iter().map(|(interval, _)| *interval.end()).max()
     }
 
-    /// Returns the ranges of log indices within `window` in which `password` was the user's password. Each is paired
-    /// with the auth revision at which that password was set.
+    /// Returns the ranges of log indices during which `user` had the password `password`. Only the log indices in
+    /// `window` are considered. Each range comes with the auth revision at which the password was set.
     fn intervals_with(
         &self,
         user: &str,

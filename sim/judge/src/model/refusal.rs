@@ -30,8 +30,10 @@ pub enum Refusal {
     AuthFailed,
     /// A login was attempted while auth is disabled.
     NotEnabled,
-    /// The call would delete the user `root`, delete the role `root`, or revoke that role from that user, while auth is
-    /// enabled. Also returned for granting a permission on an empty key range.
+    /// The call is an invalid change to users or roles. This error has two causes:
+    /// - Auth is enabled, and the call would delete the user `root`, delete the role `root`, or revoke the role `root`
+    ///   from the user `root`.
+    /// - The call would grant a permission on an empty key range.
     InvalidManagement,
     /// RevokeRole named a role that the user does not hold.
     RoleNotGranted,
@@ -52,27 +54,28 @@ pub enum Refusal {
     LeaseExists,
     /// LeaseGrant requested more than the maximum TTL.
     LeaseTooLong,
-    /// The member does not exist or has been removed.
+    /// A membership call named a member that does not exist or has been removed.
     MemberNotFound,
     /// MemberAdd named a node that is already a member.
     MemberKnown,
     /// MemberPromote named a member that is already a voter.
     NotALearner,
-    /// MemberAdd would add a second learner.
+    /// MemberAdd was asked to add a learner, but the cluster already has one. Only one learner is allowed.
     TooManyLearners,
     /// MemberPromote named a learner that has not caught up with the leader.
     LearnerLags,
-    /// After the membership change, the started members would not form a quorum.
+    /// A membership change was rejected because too few members are running. After the change, the started members
+    /// would not form a quorum.
     NotEnoughStarted,
     /// MoveLeader was sent to a member that is not the leader.
     NotLeader,
     /// MoveLeader named a learner or an unknown member as the new leader.
     BadTransferee,
-    /// A login was sent to a member that can verify but not sign JWTs.
+    /// A login was sent to a member that cannot sign JWTs. That member can only verify them.
     VerifyOnly,
     /// A put with `ignore_value` or `ignore_lease` named a key that does not exist.
     KeyNotFound,
-    /// A Leader call named an election that has no candidates.
+    /// The Leader call of etcd's Election service named an election that has no candidates.
     NobodyElected,
 }
 
@@ -115,7 +118,8 @@ impl Refusal {
         Refusal::NobodyElected,
     ];
 
-    /// Whether the error depends only on cluster membership, the members' health or which member is the leader.
+    /// Returns whether the error is caused only by the state of the cluster's members. That state consists of the
+    /// membership, the members' health, and which member is the raft leader.
     pub(crate) fn is_about_members(self) -> bool {
         matches!(
             self,
@@ -129,8 +133,9 @@ impl Refusal {
         ) || self.is_about_leadership()
     }
 
-    /// Whether the error depends on which member is, or can become, the raft leader. The model does not track
-    /// leadership, so it concludes from such an error only that the caller was authorised.
+    /// Returns whether the error depends on which member is the raft leader, or on which member can become the leader.
+    /// The model does not track leadership. All that the model learns from such an error is that the caller passed the
+    /// auth checks.
     pub(crate) fn is_about_leadership(self) -> bool {
         matches!(self, Refusal::NotLeader | Refusal::BadTransferee)
     }
@@ -187,8 +192,9 @@ impl Refusal {
             .find(|refusal| refusal.text() == text)
     }
 
-    /// Parses a gRPC status message. Strips etcd's `etcdserver: ` prefix and then the `mvcc: ` or `auth: ` prefix, if
-    /// present.
+    /// Returns the error that the gRPC status message `message` denotes, or `None` if the error is not known. Before
+    /// the lookup, this strips etcd's prefix `etcdserver: `, and then the prefix `mvcc: ` or `auth: `. Each prefix is
+    /// optional.
     pub fn from_message(message: &str) -> Option<Refusal> {
         let text = message.strip_prefix("etcdserver: ").unwrap_or(message);
         let inner = text.strip_prefix("mvcc: ");

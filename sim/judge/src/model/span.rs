@@ -3,10 +3,11 @@
 
 use crate::record::{Grant, GrantKind};
 
-/// The `range_end` value that means all keys from `key` on.
+/// The special value of `range_end` with which an etcd request selects every key that is greater than or equal to its
+/// `key`.
 const OPEN_END: &str = "\0";
 
-/// A half-open range of keys, which may be unbounded above.
+/// A range of keys that includes its first key and excludes its end. The range may also have no end.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KeyRange {
     first: Vec<u8>,
@@ -27,7 +28,7 @@ impl KeyRange {
         KeyRange { first, end }
     }
 
-    /// Whether the range can contain no key.
+    /// Returns whether the range is empty, which is the case if its end is not greater than its first key.
     pub fn is_empty(&self) -> bool {
         self.end.as_ref().is_some_and(|end| *end <= self.first)
     }
@@ -37,7 +38,7 @@ impl KeyRange {
         key.as_bytes() >= self.first.as_slice() && !self.ends_before(key)
     }
 
-    /// Whether the range is unbounded above.
+    /// Returns whether the range has no end, so that it contains every key from its first key onwards.
     pub fn is_open(&self) -> bool {
         self.end.is_none()
     }
@@ -61,7 +62,8 @@ impl KeyRange {
         reaches(self, other) && reaches(other, self)
     }
 
-    /// Whether the range ends at or before `key`.
+    /// Returns whether the whole range lies before `key`. This is the case if the range's exclusive end is less than or
+    /// equal to `key`.
     pub fn ends_before(&self, key: &str) -> bool {
         self.end
             .as_ref()
@@ -74,8 +76,8 @@ pub(super) fn may_be_granted(key: &str, range_end: &str) -> bool {
     !key.is_empty() && !KeyRange::new(key, range_end).is_empty()
 }
 
-/// Whether the permissions `grants`, taken together, allow writing (if `to_write` is true) or reading (otherwise) every
-/// key in the key range `span`.
+/// Returns whether the permissions in `grants` together cover every key in the key range `span`. If `to_write` is true,
+/// each key needs write permission. Otherwise each key needs read permission.
 pub(super) fn is_covered<'a>(
     grants: impl Iterator<Item = &'a Grant>,
     to_write: bool,

@@ -16,25 +16,33 @@ pub(crate) struct IssuedToken {
     pub user: Text,
     /// Index of the log entry of the login that issued the token.
     pub index: u64,
-    /// Auth revision when the login's log entry was applied.
+    /// The cluster's auth revision at the moment when the login that issued the token was applied.
     pub auth_revision: u64,
-    /// Credential epochs in which the token is valid. A user's epoch is the auth revision of the user's creation, the
-    /// last password change or the last AuthDisable, whichever is latest.
+    /// The epochs of the token's user in which the token is valid (property P6).
     ///
-    /// The list has each epoch that overlapped the login and in which the presented password was correct. It does not
-    /// matter in which of them the token was really issued (property P6).
+    /// An epoch is a period during which a user's credentials stay the same. A new epoch starts when the user is
+    /// created, when the user's password changes, and when auth is disabled. Each epoch is identified by the auth
+    /// revision at which it started.
+    ///
+    /// A login can overlap several epochs. The list holds each of those in which the login's password was correct. It
+    /// does not matter in which of them the member really issued the token.
     pub epochs: Vec<u64>,
-    /// The auth revision that a JWT claims, or `None` for other credentials.
+    /// For a JWT, the auth revision that is stored in its claims. `None` for a simple token or a certificate.
     ///
-    /// The cluster does not store JWTs. A JWT therefore becomes invalid only through its own claims, or when its user
-    /// is deleted, the password is changed or auth is disabled. `epochs` is empty for a JWT that was signed outside the
-    /// cluster, or whose login the checker has not replayed yet.
+    /// The cluster does not store JWTs, so it cannot expire or evict them. A JWT becomes invalid only because of its
+    /// own claims, such as its expiry time, or because its user is deleted, the user's password is changed or auth is
+    /// disabled.
+    ///
+    /// The `epochs` field is empty for a JWT in two cases: if the JWT was signed outside the cluster, and if the
+    /// checker has not yet replayed the login that issued it.
     pub claim: Option<u64>,
-    /// Whether this credential is a client certificate. Only its issuer can invalidate a certificate, so it stays valid
-    /// in the model.
+    /// Whether this credential is a client certificate. The model never invalidates a certificate, because only the
+    /// certificate's issuer can do that.
     pub is_certificate: bool,
-    /// Number of times that the token has been refreshed. A `token-expire` log entry carries the count that its
-    /// proposer saw, and takes effect only if that count is still current.
+    /// Number of times that the token has been refreshed.
+    ///
+    /// A `token-expire` log entry carries the value of this counter that the proposing member saw. The entry expires
+    /// the token only if the counter still has that value.
     pub refreshes: u64,
     /// Log index of the token's last refresh, or of its login if it has never been refreshed.
     pub refreshed_at: u64,
@@ -56,13 +64,15 @@ pub(crate) struct TokenInvalidation {
 pub(crate) enum InvalidationCause {
     /// The token was unused for too long.
     Expired,
-    /// The user had too many tokens, so the login with this call number evicted this one.
+    /// A new login evicted the token, because the user had reached the limit on tokens per user. The field is the call
+    /// number of that new login.
     Evicted(u64),
-    /// The user was deleted, the password was changed, or auth was disabled.
+    /// The token's epoch ended. An epoch is the period during which a user's credentials stay the same. It ends when
+    /// the user is deleted, the user's password is changed, or auth is disabled.
     EpochChanged,
 }
 
-/// All tokens that were ever issued, with a per-user lookup of those that are still valid.
+/// Table of all tokens that were ever issued. It also has an index, by user, of the tokens that are still valid.
 #[derive(Clone, Debug, Default)]
 pub(super) struct TokenTable {
     rules: TokenRules,
@@ -70,7 +80,8 @@ pub(super) struct TokenTable {
     issued: OrdMap<u64, IssuedToken>,
     /// Map from the log index of each login to its call number in the history.
     logins: OrdMap<u64, u64>,
-    /// Each user's live tokens as `(last refresh index, login index)`, least recently refreshed first.
+    /// The valid tokens of each user, keyed by user name. Each token is stored as the pair `(log index of its last
+    /// refresh, log index of its login)`, so the least recently refreshed token sorts first.
     live: OrdMap<Text, OrdSet<(u64, u64)>>,
     live_count: u64,
     /// Number of tokens that have been invalidated.
@@ -89,8 +100,11 @@ impl TokenTable {
         self.issued.get(&login)
     }
 
-    /// Whether the per-user and total token limits allow another token for `user`. A user who is at the per-user limit
-    /// can always get one, because the new token evicts one of that user's old tokens.
+    /// Returns whether the limits on the number of tokens allow a new token for `user`. There is a limit per user and a
+    /// limit on the total.
+    ///
+    /// A user who has reached the per-user limit can always get a new token. The new token evicts one of that user's
+    /// old tokens, so the total does not grow.
     pub(super) fn can_issue(&self, user: &str) -> bool {
         self.is_at_user_limit(user) || self.live_count < self.rules.total_max
     }
@@ -101,13 +115,14 @@ impl TokenTable {
         live > 0 && live as u64 >= self.rules.per_user_max
     }
 
-    /// Registers a JWT or a certificate. It does not count towards the per-user and total token limits.
+    /// Adds a JWT or a client certificate to the table, under the call number `call`. Such a credential does not count
+    /// towards the limits on the number of tokens.
     pub(super) fn register(&mut self, call: u64, token: IssuedToken) {
         self.issued.insert(call, token);
     }
 
-    /// Adds the token that the login with call number `login` issued. Evicts the user's least recently refreshed tokens
-    /// if the user is at the per-user limit.
+    /// Adds `token` to the table. `login` is the call number of the login that issued the token. If the token's user
+    /// already has the maximum number of tokens, the user's least recently refreshed tokens are evicted first.
     pub(super) fn issue(&mut self, login: u64, token: IssuedToken) {
         while self.is_at_user_limit(&token.user) {
             let Some((_, oldest)) = self.live.get(&token.user).and_then(OrdSet::get_min) else {
@@ -122,8 +137,10 @@ impl TokenTable {
         self.issued.insert(login, token);
     }
 
-    /// Invalidates all live tokens of `user`, or of all users if `user` is `None`. `index` is the log index of the user
-    /// deletion, password change or AuthDisable that causes this.
+    /// Invalidates all valid tokens of `user`, or the tokens of all users if `user` is `None`.
+    ///
+    /// `index` is the log index of the entry that causes the invalidation. That entry deletes the user, changes the
+    /// user's password, or disables auth.
     pub(super) fn invalidate_user_tokens(&mut self, user: Option<&str>, index: u64) {
         let of_user = |(name, _): &(&Text, _)| user.is_none_or(|user| user == name.as_str());
         let live = self.live.iter().filter(of_user);
@@ -146,7 +163,11 @@ impl TokenTable {
         live.insert((index, issued));
     }
 
-    /// Invalidates the live token whose login is at log index `issued`. Returns the login's call number.
+    /// Invalidates the token that was issued by the login at log index `issued`. `index` is the log index of the entry
+    /// that causes the invalidation.
+    ///
+    /// Returns the call number of that login. Returns `None` if there is no such token, or if the token is already
+    /// invalid.
     pub(super) fn invalidate(
         &mut self,
         issued: u64,
@@ -168,7 +189,8 @@ impl TokenTable {
     }
 }
 
-/// Returns the token whose login is at log index `issued`, if it is still live.
+/// Returns the token that was issued by the login at log index `issued`. Returns `None` if there is no such token, or
+/// if the token has been invalidated.
 fn live_token<'t>(
     logins: &OrdMap<u64, u64>,
     tokens: &'t mut OrdMap<u64, IssuedToken>,
@@ -197,7 +219,7 @@ mod tests {
         model
     }
 
-    /// Issues a token to `user`, using `index` as both the log index and the call number.
+    /// Issues a token to `user`. `index` serves as both the log index and the call number of the login.
     fn log_in(model: &mut ReferenceModel, index: u64, user: &str) {
         assert!(model.issue(index, index, user, "p", index));
     }

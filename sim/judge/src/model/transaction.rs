@@ -8,13 +8,16 @@ use crate::text::Text;
 /// A key-value call that is being executed against the keyspace.
 pub(super) struct KeyspaceTxn<'a> {
     keys: &'a mut Keyspace,
-    /// Revision of the call's changes.
+    /// The revision that all writes of this call get.
     revision: i64,
     changed: bool,
 }
 
-/// The branch (success or failure) that a transaction takes and, recursively, the branches that its nested transactions
-/// take. `inner` has one element per operation of the branch, and is empty for an operation that is not a transaction.
+/// The branches that one transaction and its nested transactions take.
+///
+/// `succeeded` says whether the transaction takes its success branch or its failure branch. `inner` has one element for
+/// each operation in that branch. The element of a nested transaction describes the branches of that transaction. The
+/// element of any other operation is empty.
 #[derive(Default)]
 struct TxnBranchPath {
     succeeded: bool,
@@ -22,7 +25,7 @@ struct TxnBranchPath {
 }
 
 impl Keyspace {
-    /// Starts executing a key-value call at the next revision.
+    /// Starts to execute a key-value call. The call's writes will get the revision that follows the current one.
     pub(super) fn begin(&mut self) -> KeyspaceTxn<'_> {
         let revision = self.revision() + 1;
         KeyspaceTxn {
@@ -89,10 +92,11 @@ impl KeyspaceTxn<'_> {
         self.changed
     }
 
-    /// Executes one operation and returns its response without a header.
+    /// Executes one operation and returns its response. The response header is not filled in.
     ///
-    /// As in etcd, all comparisons, including those of nested transactions, are evaluated on the keys as they were
-    /// before the operation's first write (`compareToPath` in `server/etcdserver/txn/txn.go`).
+    /// If the operation is a transaction, all of its comparisons are evaluated before its first write. This includes
+    /// the comparisons of nested transactions. etcd does the same in `compareToPath`, in
+    /// `server/etcdserver/txn/txn.go`.
     pub(super) fn run(&mut self, op: &Op) -> Reply {
         let path = self.keys.path(op);
         self.run_on_path(op, &path)

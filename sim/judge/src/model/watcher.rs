@@ -14,15 +14,18 @@ pub(crate) enum WatcherIdentity {
     User {
         /// The user's name.
         name: Text,
-        /// The user's credential epoch when the watch was opened: the auth revision of the user's creation, the last
-        /// password change or the last AuthDisable, whichever is latest.
+        /// The user's epoch at the time when the watch was opened. The epoch is the auth revision of the most recent of
+        /// three events: the creation of the user, a change of the user's password, and an AuthDisable call. If the
+        /// epoch changes later, the watch must be cancelled.
         epoch: u64,
     },
-    /// A user identified by a JWT or a certificate. Both identify the user even while auth is disabled.
+    /// A user whose name is claimed by a JWT or by a client certificate. Unlike a simple token, these credentials
+    /// identify the user even while auth is disabled.
     Claimed {
         /// The user's name.
         name: Text,
-        /// The auth revision that the JWT claims, or `u64::MAX` for a certificate.
+        /// The auth revision that is stored in the JWT's claims. It is `u64::MAX` if the user was identified by a
+        /// certificate.
         claim: u64,
     },
 }
@@ -55,7 +58,8 @@ impl ReferenceModel {
         user.unwrap_or(WatcherIdentity::Anonymous)
     }
 
-    /// Checks whether the open watch that was requested with `op` may continue.
+    /// Checks whether an open watch may continue in the current auth state. `watcher` is the identity that opened the
+    /// watch, and `op` is the request that opened it.
     ///
     /// # Errors
     /// Returns the error with which the watch must be cancelled.

@@ -9,10 +9,12 @@ use std::fmt;
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
-/// Number of characters that are displayed of a long string. They are taken from the end, where the latest appends are.
+/// Maximum number of characters that are shown when a string is displayed. A longer string is shortened to its last
+/// characters, because they hold the most recent appends.
 const DISPLAY_CHARS_MAX: usize = 60;
 
-/// An immutable string with cheap appending and comparison. Clones share their memory.
+/// An immutable string that is cheap to clone, to compare and to extend. Appending creates a new string that shares its
+/// memory with the original.
 #[derive(Clone, Debug, Default)]
 pub struct Content {
     last: Option<Arc<ContentPiece>>,
@@ -21,7 +23,8 @@ pub struct Content {
     fingerprint: RollingHash,
 }
 
-/// One appended piece of a string, linked to the pieces before it.
+/// A node in the linked list that stores a `Content` string. Each node holds the text of one append, and points to the
+/// node of the previous append.
 #[derive(Debug)]
 struct ContentPiece {
     text: Text,
@@ -143,14 +146,15 @@ impl fmt::Display for Content {
     }
 }
 
-/// Polynomial hash of a string in two bases, modulo a prime. Two different strings collide with a probability of about
-/// 1 in (2^61)^2.
+/// Polynomial hash of a string, modulo a prime. The hash is computed twice, with two different bases. Two different
+/// strings therefore collide with a probability of only about 1 in (2^61)^2.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 struct RollingHash {
-    /// Hash value for each of the two polynomial bases.
+    /// The two hash values of the string, one for each base of the polynomial hash.
     values: [u64; 2],
-    /// Each of the two polynomial bases, raised to the string's length. When this string is appended to another, the
-    /// other string's hash is multiplied by this factor.
+    /// The factor by which another string's hash is multiplied when this string is appended to it. There is one factor
+    /// for each of the two bases of the polynomial hash. Each factor is the base raised to the power of this string's
+    /// length.
     shift: [u64; 2],
 }
 

@@ -3,7 +3,7 @@
 use crate::linearizability::Model;
 use crate::text::Text;
 
-/// Model of independent registers that each hold one value.
+/// Linearizability model of a set of independent registers. Each register holds one value.
 #[derive(Clone, Debug)]
 pub struct Register {
     /// Initial value of every register.
@@ -42,9 +42,9 @@ pub enum RegisterAct {
     Write(Text),
     /// Compare-and-set: sets the register to `to` if its value is `from`.
     Cas {
-        /// Expected value.
+        /// Value that the register must hold for the compare-and-set to succeed.
         from: Text,
-        /// New value.
+        /// Value to write if the register holds the expected value.
         to: Text,
     },
 }
@@ -56,7 +56,7 @@ pub enum RegisterAnswer {
     Value(Text),
     /// A write or a compare-and-set succeeded.
     Done,
-    /// A compare-and-set failed because the register did not hold the expected value.
+    /// A compare-and-set failed, because the register held a value other than the expected one.
     Other,
 }
 

@@ -4,19 +4,21 @@ use super::{Register, RegisterAct, RegisterAnswer, RegisterCall};
 use crate::linearizability::Model;
 use crate::text::Text;
 
-/// Model of registers whose responses may include a version, the number of changes so far.
+/// Linearizability model of registers that also have a version. A register's version is the number of times that it has
+/// been changed. A response may report this version.
 #[derive(Clone, Debug, Default)]
 pub struct VersionedRegister {
-    /// Underlying model without versions, which tracks the registers' values.
+    /// The plain register model, to which this model adds versions. It tracks the values of the registers.
     pub register: Register,
 }
 
 /// A response of a versioned register.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct VersionedAnswer {
-    /// The response without its version.
+    /// The register's response, apart from the version.
     pub told: RegisterAnswer,
-    /// Number of changes to the register up to and including this call, if the response reported it.
+    /// The register's version after this call, which is the number of times that the register has been changed. `None`
+    /// if the response did not report a version.
     pub version: Option<u64>,
 }
 

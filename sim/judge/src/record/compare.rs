@@ -7,33 +7,39 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "SerialisedCompare", into = "SerialisedCompare")]
 pub struct Compare {
-    /// Key whose latest version is compared, or the first key of a range.
+    /// The key that the comparison tests. If the comparison tests a range of keys, this is the first key of the range.
     pub key: Text,
-    /// The field of the key to test, with the value that it must equal. For a comparison other than equality on one
-    /// key, this holds an [`Operand::Condition`] instead.
+    /// The field of the key to test, and the value that this field must equal.
+    ///
+    /// That describes the common case, an equality test on a single key. For any other comparison this holds an
+    /// [`Operand::Condition`], which has its own operator and key range.
     pub equals: Operand,
 }
 
-/// The field that a comparison tests, with the value to compare it against.
+/// The operand of a transaction comparison. The variant selects the field of the key to test, and holds the value with
+/// which that field is compared.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Operand {
-    /// Value of the key.
+    /// Compares the key's value with this text.
     Value(Text),
-    /// Number of puts since the key was created; 0 if the key is absent.
+    /// Compares the key's version with this number. The version is the number of puts since the key was created. A key
+    /// that does not exist has version 0.
     Version(i64),
-    /// Revision of the last put.
+    /// Compares the key's mod revision, which is the revision of its last put, with this number.
     ModRevision(i64),
-    /// Revision of the put that created the key; 0 if the key is absent.
+    /// Compares the key's create revision with this number. A key that does not exist has the create revision 0.
     CreateRevision(i64),
-    /// Lease that the key is attached to; 0 for none.
+    /// Compares the id of the key's lease with this number. A key without a lease has the lease id 0.
     Lease(i64),
-    /// A comparison with a relation other than equality, or over a range of keys. Create it with [`Compare::new`].
+    /// Holds the details of a comparison that tests a range of keys, or that uses an operator other than equality. Use
+    /// [`Compare::new`] to create this variant.
     #[serde(skip)]
     Condition(Box<Condition>),
 }
 
-/// A transaction comparison that every key in a key range must satisfy.
+/// The details of a transaction comparison that is not a plain equality test on one key. It holds the end of the key
+/// range, the operator and the operand. Every key in the range must satisfy the comparison.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Condition {
     range_end: Text,
@@ -41,21 +47,23 @@ pub struct Condition {
     operand: Operand,
 }
 
-/// Operator of a transaction comparison: the relation that a key's field must have to the operand.
+/// Operator of a transaction comparison, such as "equals" or "greater than". The key's field is on the left of the
+/// operator, and the operand is on the right.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Relation {
-    /// The field equals the operand.
+    /// The tested field of the key is equal to the operand.
     Equals,
-    /// The field differs from the operand.
+    /// The tested field of the key is not equal to the operand.
     Differs,
-    /// The field is greater than the operand.
+    /// The tested field of the key is greater than the operand.
     Greater,
-    /// The field is less than the operand.
+    /// The tested field of the key is less than the operand.
     Less,
 }
 
 impl Compare {
-    /// Creates a comparison of every key in a range. An empty `range_end` selects `key` alone.
+    /// Creates a transaction comparison that holds if every key from `key` up to `range_end` has `relation` to
+    /// `operand`. If `range_end` is empty, only `key` is tested.
     pub fn new(key: Text, range_end: Text, relation: Relation, operand: Operand) -> Compare {
         let operand = match operand {
             Operand::Condition(condition) => condition.operand,
@@ -81,8 +89,9 @@ impl Compare {
         }
     }
 
-    /// Returns the comparison's operator and operand. The operand is never an [`Operand::Condition`], because that is
-    /// unwrapped.
+    /// Returns the operator and the operand of the comparison. If the comparison is stored as an
+    /// [`Operand::Condition`], this returns the operator and the operand inside that condition. The returned operand is
+    /// therefore never a condition itself.
     pub fn terms(&self) -> (Relation, &Operand) {
         match &self.equals {
             Operand::Condition(condition) => (condition.relation, &condition.operand),
@@ -91,8 +100,8 @@ impl Compare {
     }
 }
 
-/// Serialised form of a [`Compare`]. The operand is in exactly one of the fields `equals`, `differs`, `greater` and
-/// `less`, and that field's name is the comparison's operator.
+/// Serialised form of a [`Compare`]. Exactly one of the fields `equals`, `differs`, `greater` and `less` is set. The
+/// name of that field gives the comparison's operator, and its value gives the operand.
 #[derive(Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct SerialisedCompare {

@@ -12,39 +12,42 @@ pub struct Messages {
     pub from: u64,
     /// Member to which the messages were sent.
     pub to: u64,
-    /// Message type, as named in etcd's raft without the `Msg` prefix, such as `app` or `heartbeat`. A rejection has
-    /// the suffix `-reject`.
+    /// Type of the raft messages, such as `app` or `heartbeat`. It is the name that etcd's raft library uses, without
+    /// the prefix `Msg`. If the messages are rejections, the name has the suffix `-reject`.
     pub kind: Text,
     /// The sender's raft term.
     pub term: u64,
-    /// Log index that the messages carry. Its meaning depends on the message type:
-    /// - append: the index before the first entry;
-    /// - response: the last acknowledged index or, in a rejection, the sender's last index;
-    /// - vote request: the candidate's last index;
-    /// - snapshot: the snapshot's index.
+    /// Log index that each raft message in this group carries. Its meaning depends on the message type:
+    /// - In an append, it is the index that precedes the first appended entry.
+    /// - In a successful response, it is the last index that the sender acknowledges.
+    /// - In a rejection, it is the last index of the sender's log.
+    /// - In a vote request, it is the last index of the candidate's log.
+    /// - In a snapshot message, it is the index of the snapshot.
     pub index: u64,
     /// Number of log entries in each message.
     pub entries: u64,
     /// Commit index of the sender, for message types that carry it.
     pub commit: u64,
-    /// Send time and delivery result of each message, in order. Times are in milliseconds since the start of the run.
+    /// One element for each message in this group, in the order of sending. Each element holds the time at which the
+    /// message was sent, and whether it arrived. Times are in milliseconds since the start of the run.
     pub sent: Vec<(u64, MessageEnd)>,
 }
 
-/// Delivery result of a raft message. Times are in milliseconds since the start of the run.
+/// How the delivery of a raft message ended. Times are in milliseconds since the start of the run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum MessageEnd {
     /// The message arrived at this time.
     Arrived(u64),
     /// The message was lost for this reason.
     Lost(Text),
-    /// The message was still in flight when the run ended.
+    /// The delivery result is still open: the message was in flight when the run ended.
     Open,
 }
 
-/// Serialised form of [`Messages`], with the fields in the same order. The last field has two values per message. The
-/// first is the time since the previous message was sent. The second is the latency, or the reason why the message did
-/// not arrive.
+/// Compact form in which [`Messages`] is serialised. The fields are in the same order as in that struct.
+///
+/// The last field holds two consecutive values for each message. The first value is the time since the previous message
+/// was sent. The second value is the message's latency or, if the message did not arrive, the reason.
 #[derive(Serialize, Deserialize)]
 struct SerialisedMessages(u64, u64, Text, u64, u64, u64, u64, Vec<MessageTimeOrLoss>);
 

@@ -21,55 +21,59 @@ use crate::text::Text;
 use crate::verdict::{Verdict, VerdictKind};
 use serde::{Deserialize, Serialize};
 
-/// Value of [`Header::format`].
+/// Name of the history file format. Every history stores it in [`Header::format`].
 pub const FORMAT: &str = "gatehouse-history";
 
-/// Version of the file format. A reader rejects files with a newer version.
+/// Version of the history file format that this crate writes. This crate refuses to read a history file with a newer
+/// version.
 pub const FORMAT_VERSION: u32 = 1;
 
 /// The record of one run: a header and the events in the order in which they happened.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct History {
-    /// Plan, seed and cluster settings of the run.
+    /// Description of the run: the name of its test plan, its seed and the cluster's settings.
     pub header: Header,
     /// Events of the run, with non-decreasing timestamps.
     pub events: Vec<Event>,
 }
 
-/// Plan, seed and cluster settings of a run.
+/// The first record of a history. It describes the run: the name of its test plan, its seed and the cluster's settings.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct Header {
-    /// Always `gatehouse-history`.
+    /// Name of the file format. It is always `gatehouse-history`.
     pub format: String,
-    /// [`FORMAT_VERSION`] of the writer.
+    /// Version of the file format. It is the [`FORMAT_VERSION`] of the program that wrote the history.
     pub version: u32,
-    /// Name of the plan (the scenario file or generated test) that was run.
+    /// Name of the test plan that was run. The plan is either a scenario file or a randomly generated plan.
     pub scenario: String,
     /// Random seed of the run.
     pub seed: u64,
-    /// Name (slug) of the known bug that was deliberately enabled for this run, if any.
+    /// Name of the planted bug that was enabled for this run, if any. A planted bug is a deliberate bug in the server
+    /// that the simulator can switch on.
     pub bug: Option<String>,
-    /// Short commit hash of the program that ran, with the suffix `-dirty` if it had uncommitted changes. `None` if the
-    /// commit is unknown, as in older files.
+    /// Short Git commit hash of the program that produced the history. It has the suffix `-dirty` if the program was
+    /// built with uncommitted changes. It is `None` if the commit is unknown, as it is in older history files.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub commit: Option<String>,
     /// Number of members. They are numbered from 1.
     pub members: u64,
-    /// Lifetime and limits of simple tokens.
+    /// Settings for simple tokens: how long a token lives, and how many tokens may exist.
     #[serde(default)]
     pub tokens: TokenRules,
     /// JWT settings, if logins issue JWTs instead of simple tokens.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub signed: Option<SignedRules>,
-    /// Amount of key history that automatic compaction keeps, or `None` if automatic compaction is disabled.
+    /// Setting that says how many old revisions automatic compaction keeps, or `None` if automatic compaction is
+    /// disabled.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retention: Option<Retention>,
 }
 
 impl Header {
-    /// Creates a header of the current format version for a cluster of `members`. The other fields have their defaults.
+    /// Creates a header for a run of the test plan `scenario` on a cluster with `members` members. The header has the
+    /// current format version. All other fields have their default values.
     pub fn new(scenario: impl Into<String>, members: u64) -> Header {
         Header {
             format: FORMAT.to_owned(),
@@ -81,37 +85,42 @@ impl Header {
     }
 }
 
-/// Amount of key history that automatic compaction must keep readable. All members have the same setting.
+/// Setting that says how many old revisions automatic compaction must keep readable, either by age or by count. All
+/// members have the same setting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Retention {
-    /// Keep every revision that was the latest one at some time in the past this many milliseconds, as measured by a
-    /// member's own clock.
+    /// Keep the revisions of the last period of this many milliseconds. A revision is kept if it was the current
+    /// revision at any time during that period. Each member measures the period on its own clock.
     TimeMs(u64),
     /// Keep this many revisions.
     Revisions(u64),
 }
 
-/// JWT settings of a cluster.
+/// Settings for the signed tokens (JWTs) of a cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct SignedRules {
-    /// Lifetime of a JWT in seconds, counted from the login on the wall clock of the member that signs it.
+    /// Lifetime of a JWT in seconds. It starts at the login, and is measured on the wall clock of the member that signs
+    /// the JWT.
     pub ttl_s: u64,
     /// Members that can verify JWTs but cannot sign them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub verify_only: Vec<u64>,
 }
 
-/// Lifetime and limits of simple tokens. All members have the same settings.
+/// Settings for etcd's simple tokens: how long a token lives, and how many tokens may exist. All members have the same
+/// settings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct TokenRules {
-    /// Lifetime of a token after its last use, in milliseconds of a member's own clock.
+    /// Time after its last use at which a token expires, in milliseconds. Each member measures this time on its own
+    /// clock.
     pub ttl_ms: u64,
     /// Maximum number of live tokens per user. At this limit, a login evicts the user's least recently refreshed token.
     pub per_user_max: u64,
-    /// Maximum number of live tokens of all users together. At this limit, a login that would add a token is rejected.
+    /// Maximum number of valid tokens, summed over all users. When this limit is reached, a login is rejected if it
+    /// would increase the number of tokens.
     pub total_max: u64,
     /// Maximum drift of a member's clock in either direction, in parts per million.
     pub drift_ppm: u64,
@@ -139,8 +148,10 @@ pub struct Event {
 }
 
 impl History {
-    /// Builds the `Over` event that ends this history. `objection` is a failure that the simulator detected during the
-    /// run, such as a cluster that made no progress, or `None`.
+    /// Builds the `Over` event, which the caller appends as the last event of this history.
+    ///
+    /// `objection` is a failure that the simulator detected during the run, for example that the cluster made no
+    /// progress. It is `None` if the simulator detected no failure.
     pub fn ending(&self, objection: Option<&Verdict>) -> Event {
         let failure = objection.map(|verdict| Box::new(Failure::from(verdict)));
         Event {
@@ -149,8 +160,8 @@ impl History {
         }
     }
 
-    /// Returns how the run ended: `Ok`, or a failure that the simulator detected during the run. Returns `None` if the
-    /// history lacks its final `Over` event.
+    /// Returns how the run ended. The result is `Some(Ok(()))` for a normal end, and `Some(Err(_))` if the simulator
+    /// detected a failure during the run. The result is `None` if the history lacks its final `Over` event.
     pub fn end(&self) -> Option<Result<(), &Failure>> {
         match &self.events.last()?.what {
             What::Over { failure } => Some(failure.as_deref().map_or(Ok(()), Err)),
@@ -176,35 +187,37 @@ pub enum What {
         client: Text,
         /// Number of the member to which the call is sent, starting at 1.
         member: u64,
-        /// The auth token that the call presents, if any. It is identified by the call number of the login that issued
-        /// it or, for a JWT, by [`Signed::call`].
+        /// The auth token that the call presents, if any. The history does not store the token itself. A simple token
+        /// is identified by the call number of the login that issued it. A JWT is identified by the number in
+        /// [`Signed::call`].
         #[serde(default, skip_serializing_if = "Option::is_none")]
         token: Option<u64>,
-        /// The request, with passwords and tokens replaced by ids.
+        /// The request that the client sends. It contains no secrets: a short id stands in for each password and each
+        /// token.
         op: Box<Op>,
     },
     /// A call returns to its client.
     Return {
-        /// Number of the call.
+        /// Number that identifies the call. It is the number in the call's `Invoke` event.
         call: u64,
         /// Outcome of the call: a response, a rejection, or an unknown outcome.
         outcome: Outcome,
     },
-    /// A member proposed a call to raft. If the member retries a login, it proposes the login again with a new request
-    /// id.
+    /// A member proposed a client's call to raft. One login call can have several of these events, because a member
+    /// that retries a login proposes it again with a new request id.
     Proposed {
         /// Member that received the call.
         member: u64,
-        /// Number of the call.
+        /// Number that identifies the call. It is the number in the call's `Invoke` event.
         call: u64,
-        /// Request id in the log entry.
+        /// Id that the member gave to the request. The call's log entry carries the same id.
         request_id: u64,
     },
-    /// A member answered a call from a read-only snapshot of its applied state, without proposing a log entry.
+    /// A member answered a call directly from the state that it had applied so far, without proposing a log entry.
     Served {
         /// Member that answered.
         member: u64,
-        /// Number of the call.
+        /// Number that identifies the call. It is the number in the call's `Invoke` event.
         call: u64,
         /// Applied index of the state from which the member answered.
         index: u64,
@@ -215,7 +228,7 @@ pub enum What {
     Started {
         /// Member that started.
         member: u64,
-        /// Applied index on disk.
+        /// The applied index that the member found on its disk when it started.
         index: u64,
     },
     /// A member removed old entries from the start of its raft log.
@@ -234,10 +247,12 @@ pub enum What {
         /// Applied index of the snapshot's state.
         index: u64,
     },
-    /// A member replaced its state with a snapshot, skipping the entries in between.
+    /// A member installed a snapshot from the leader. The member therefore never applies the log entries between its
+    /// previous applied index and the snapshot's index.
     Installed(Box<Installed>),
-    /// A member checked that its in-memory state equals the state that a restart would rebuild from its disk. This
-    /// happens after each start, after each snapshot installation, and when the member is asked for its state hashes.
+    /// A member compared its in-memory state with the state that it would rebuild from its disk after a restart. A
+    /// member does this after it starts, after it installs a snapshot, and when it is asked for the hashes of its
+    /// state.
     Compared {
         /// Member that checked its in-memory state.
         member: u64,
@@ -246,82 +261,90 @@ pub enum What {
         /// Whether the in-memory state equalled the state that was rebuilt from disk.
         equal: bool,
     },
-    /// A member gained or lost leadership.
+    /// A member's raft role changed: it became the leader, or it stopped being the leader.
     Role {
-        /// Member whose role changed.
+        /// Member that gained or lost the raft leadership.
         member: u64,
         /// Raft term of the leadership that began or ended.
         term: u64,
         /// Whether the member is the leader after the change.
         leader: bool,
     },
-    /// The simulator injected or healed a fault, or recorded a rare consequence of one, such as a member that discarded
-    /// the end of its log.
+    /// The simulator injected a fault or healed one. This event is also used to record a rare consequence of a fault,
+    /// for example that a member discarded the end of its log.
     Fault {
         /// Description of the fault, such as `kill n2`.
         what: String,
     },
-    /// A client connects with a TLS certificate whose CN is a user name. Its calls without a token run as that user.
+    /// A client connects with a TLS certificate whose common name (CN) is a user name. If this client sends a call
+    /// without a token, the call is executed as that user.
     Certified {
         /// Name of the client.
         client: Text,
-        /// The certificate's common name.
+        /// The common name (CN) in the client's certificate. It is used as the user name.
         user: Text,
     },
-    /// A client obtained a JWT.
+    /// A client obtained a signed token (JWT).
     Signed(Box<Signed>),
-    /// A member's wall clock was set, or its drift changed. This is recorded only in runs with JWTs, because their
-    /// expiry depends on the wall clock. A member without such an event has an accurate clock.
+    /// A member's wall clock was set to a new time, or began to drift at a new rate. This event is recorded only in
+    /// runs that use JWTs, because the expiry of a JWT depends on the wall clock. If a history has no such event for a
+    /// member, that member's clock is accurate.
     Clock {
         /// Member whose clock changed.
         member: u64,
-        /// Offset of the clock from true time, in microseconds. A positive value means that the clock is ahead.
+        /// Offset of the member's clock from the simulation's exact time, in microseconds. A positive value means that
+        /// the member's clock is ahead.
         ahead_us: i64,
         /// Drift of the clock from here on, in parts per million. A positive value means that the clock runs fast.
         drift_ppm: i64,
     },
     /// All faults have been healed. From here on, the cluster must make progress.
     Healed,
-    /// Hashes of a member's state at one applied index, which the checker compares between members.
+    /// The simulator took hashes of a member's state at one applied index. The checker compares these hashes between
+    /// members.
     Probe {
         /// Member whose state was hashed.
         member: u64,
-        /// Applied index that the hashes describe.
+        /// The member's applied index at the moment when its state was hashed.
         index: u64,
         /// Hash over keys and values.
         kv_hash: u32,
-        /// Hash over users, roles, tokens, the auth-enabled flag and revisions.
+        /// Hash over the member's auth state. It covers the users, the roles, the tokens, the revisions, and whether
+        /// auth is enabled.
         auth_hash: u64,
-        /// Running hash over every applied log entry.
+        /// Running hash over all log entries that the member has applied up to `index`.
         digest: u64,
     },
-    /// A batch of raft messages between members.
+    /// A batch of the raft messages that the members sent to each other.
     ///
-    /// These events are written at the end of the run. The list is empty if no messages were sent. Heartbeat responses
-    /// are included only if they did not arrive. If a history has no such event, the program that wrote it did not
-    /// record raft messages.
+    /// Events of this kind are written at the end of the run. The batch is empty if no messages were sent. A heartbeat
+    /// response is included only if it failed to arrive.
+    ///
+    /// If a history has no event of this kind at all, the program that wrote the history did not record raft messages.
     Messages {
-        /// Groups of identical messages, ordered by the time at which the first of each group was sent.
+        /// The raft messages. Messages that differ only in their send and arrival times form one group. The groups are
+        /// sorted by the send time of their first message.
         messages: Box<[Messages]>,
     },
     /// The run ended. This is the last event. It is missing if the history is truncated, or if the program that wrote
     /// the history does not record this event.
     Over {
-        /// Failure that the simulator detected during the run and that no other event shows, such as a cluster that
-        /// made no progress. `None` if there was none.
+        /// A failure that the simulator detected during the run, and that the other events do not show. An example is a
+        /// cluster that made no progress. `None` if the simulator detected no such failure.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         failure: Option<Box<Failure>>,
     },
 }
 
-/// A failure of a run that no other event shows, such as a cluster that made no progress.
+/// A failure that the simulator detected during a run, and that the events of the history do not show. An example is a
+/// cluster that made no progress.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Failure {
-    /// Category of the failure.
+    /// The kind of verdict that this failure gives the run, for example a violation or a stuck cluster.
     pub verdict: VerdictKind,
-    /// Id of the violated property, such as `P17`. For an undecided run, the name of the check that could not reach a
-    /// verdict.
+    /// Id of the violated correctness property, such as `P17`. If the run's verdict is "undecided", this is instead the
+    /// name of the check that could not decide.
     pub property: String,
     /// One-sentence description of the failure.
     pub sentence: String,
@@ -346,49 +369,58 @@ pub struct Applied {
     pub index: u64,
     /// Raft term in which the entry was proposed.
     pub term: u64,
-    /// Request id of the log entry; 0 for entries that raft itself creates.
+    /// Id that the proposing member gave to the request in this log entry. It is 0 for entries that raft itself
+    /// creates.
     pub request_id: u64,
-    /// Kind of the operation (`put`, `authenticate`, …), empty for raft's own entries.
+    /// Name of the operation in the log entry, such as `put` or `authenticate`. It is empty for entries that raft
+    /// itself creates.
     pub kind: Text,
-    /// User name that the log entry's request header carries, or empty if it has none.
+    /// The user name that is stored in the request header of the log entry. It is empty if the header has no user name.
     pub user: Text,
-    /// Auth revision that the log entry's request header carries.
+    /// The auth revision that is stored in the request header of the log entry.
     pub header_auth_revision: u64,
-    /// Result of applying the entry: `ok`, `again` (a login that must be retried), or the error text.
+    /// Result of applying the log entry. It is `ok` for success, `again` for a login that the member must retry, and
+    /// otherwise the text of the error.
     pub decision: Text,
     /// Auth revision after the log entry was applied.
     pub auth_revision: u64,
     /// Whether auth is enabled after the log entry was applied.
     pub auth_enabled: bool,
-    /// For an `auto-compact` log entry: the key-value revision to compact to. The field is 32 bits wide because no
-    /// history needs more, and a wider field would enlarge every record.
+    /// For an `auto-compact` log entry, the key-value revision up to which the entry compacts the store.
+    ///
+    /// The field is only 32 bits wide. No history has larger revisions, and a wider field would make every `Applied`
+    /// record larger.
     #[serde(default, skip_serializing_if = "is_zero_revision")]
     pub compacted: u32,
     /// Key-value revision after the log entry was applied.
     pub kv_revision: i64,
-    /// Running hash over all log entries that the member has applied, including this one.
+    /// Running hash over all log entries that the member has applied, up to and including this entry.
     pub digest: u64,
-    /// The tokens that a `token-refresh` or `token-expire` log entry refreshes or expires. Empty for other entries.
+    /// For a `token-refresh` log entry, the tokens that the entry refreshes. For a `token-expire` log entry, the tokens
+    /// that the entry expires. Empty for all other entries.
     #[serde(default, skip_serializing_if = "<[_]>::is_empty")]
     pub tokens: Box<[TokenNote]>,
-    /// The lease that a `lease-expire` log entry expires. `None` for other entries.
+    /// For a `lease-expire` log entry, the lease that has expired. `None` for all other entries.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lease: Option<Box<LeaseNote>>,
 }
 
-/// The claims of a JWT that a client obtained.
+/// A signed token (JWT) that a client obtained. The record holds the JWT's claims, not the JWT itself.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Signed {
-    /// Call number by which the history refers to this JWT. Usually it is that of the login that issued the JWT. If a
-    /// client signed the JWT itself, it is that of the AuthStatus call from which the client took the auth revision.
+    /// The call number that identifies this JWT in the history.
+    ///
+    /// Usually this is the number of the login call that issued the JWT. A test client can also sign a JWT itself,
+    /// using the auth revision that an AuthStatus call returned. The JWT is then identified by the number of that
+    /// AuthStatus call.
     pub call: u64,
     /// User name in the token.
     pub user: Text,
-    /// Auth revision in the token.
+    /// The auth revision that is stored in the JWT's claims.
     pub revision: u64,
-    /// Expiry time of the JWT, in microseconds of true (undrifted) time since the start of the run. Negative if the JWT
-    /// expired before the run began.
+    /// Expiry time of the JWT, in microseconds since the start of the run. It is measured on the simulation's exact
+    /// clock, not on a member's drifting clock. It is negative if the JWT expired before the run began.
     pub expires_us: i64,
     /// Whether the JWT was signed with a signing key that the members do not trust.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -414,26 +446,26 @@ pub struct Installed {
     pub digest: u64,
 }
 
-/// Reference to a simple token in a `token-refresh` or `token-expire` log entry.
+/// Identifies one simple token that a `token-refresh` or `token-expire` log entry refreshes or expires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct TokenNote {
     /// Log index of the login that issued the token.
     pub login_index: u64,
-    /// In a `token-expire` log entry, the number of refreshes of the token that the proposing member had seen. Always 0
-    /// in a `token-refresh` entry.
+    /// In a `token-expire` log entry, the number of times that the token had been refreshed, as far as the proposing
+    /// member knew. In a `token-refresh` entry, this is always 0.
     #[serde(default, skip_serializing_if = "is_zero_count")]
     pub refresh_count: u64,
 }
 
-/// Reference to a lease in a `lease-expire` log entry.
+/// Identifies the lease that a `lease-expire` log entry expires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct LeaseNote {
     /// Id of the lease.
     pub lease: i64,
-    /// Log index of the lease's last renewal, as seen by the member that proposed the expiry. For a lease that was
-    /// never renewed, the log index of its grant.
+    /// Log index of the last renewal of the lease that was known to the member that proposed the expiry. If the lease
+    /// was never renewed, this is the log index at which the lease was granted.
     pub renewed_index: u64,
 }
 
@@ -483,10 +515,11 @@ pub struct Reply {
     /// Key-value revision in the response header.
     #[serde(skip_serializing_if = "is_zero")]
     pub revision: i64,
-    /// Key-value pairs that a range read returned or, for a put or a delete, the pairs as they were before the write.
+    /// For a range read, the key-value pairs that it returned. For a put or a delete, the affected pairs as they were
+    /// before the write.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub kvs: Vec<Pair>,
-    /// Number of keys that a range counted or a delete removed.
+    /// For a range read, the number of keys in the range. For a delete, the number of keys that were deleted.
     #[serde(skip_serializing_if = "is_zero")]
     pub count: i64,
     /// For a transaction, whether its comparisons succeeded.
@@ -495,36 +528,40 @@ pub struct Reply {
     /// Responses to the operations of a transaction.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub responses: Vec<Reply>,
-    /// Names that a list call returned: users, roles, a user's roles, a lease's keys, or lease ids.
+    /// The names that a call returned as a list. Depending on the call, they are user names, role names, the keys
+    /// attached to a lease, or lease ids.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub names: Vec<Text>,
-    /// Permissions of a role.
+    /// For a RoleGet call, the permissions of the role.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub permissions: Vec<Grant>,
-    /// Response to AuthStatus.
+    /// The response's content if the call is an AuthStatus call. `None` for all other calls.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub auth: Option<AuthStatus>,
-    /// Granted TTL of a lease, in seconds. If the lease does not exist, it is 0 for LeaseKeepAlive and -1 for
-    /// LeaseTimeToLive.
+    /// The TTL that was granted for a lease, in seconds. If the lease does not exist, a LeaseKeepAlive response holds 0
+    /// here, and a LeaseTimeToLive response holds -1.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ttl: Option<i64>,
-    /// Events that a watch received. For a watch, `revision` is the revision at which it was created.
+    /// For a watch call, the events that the watch received and how it ended. The `revision` field of such a response
+    /// holds the revision at which the watch was created.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub watched: Option<Box<Watched>>,
 }
 
-/// Events that a watch received, and the way in which it ended.
+/// The result of a watch call: the events that the client received, and how the watch ended.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Watched {
     /// Events in the order in which they were received.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub changes: Vec<Change>,
-    /// Message with which the member cancelled the watch, if it did.
+    /// The error message with which the member cancelled the watch, or `None` if the member did not cancel it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ended: Option<Text>,
-    /// Whether the client itself closed the watch, after listening for the planned time. If this is false and `ended`
-    /// is `None`, the stream broke and later events are unknown.
+    /// Whether the client closed the watch itself because the planned duration was over.
+    ///
+    /// If this is false and `ended` is `None`, then neither side closed the watch: the stream broke. Any later events
+    /// are then unknown.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub left: bool,
 }
@@ -570,7 +607,8 @@ pub struct Grant {
     pub kind: GrantKind,
     /// First key of the range.
     pub key: Text,
-    /// Exclusive end of the range. Empty means `key` alone, and `\u0000` means all keys from `key` onwards.
+    /// Exclusive end of the key range. An empty string selects only `key`. The string `\u0000` (one zero byte) selects
+    /// all keys from `key` onwards.
     #[serde(default, skip_serializing_if = "Text::is_empty")]
     pub range_end: Text,
 }
@@ -593,6 +631,6 @@ pub enum GrantKind {
 pub struct AuthStatus {
     /// Whether auth is enabled.
     pub enabled: bool,
-    /// Current auth revision, as etcd defines it.
+    /// The cluster's auth revision, which is etcd's counter of changes to users, roles and permissions.
     pub revision: u64,
 }

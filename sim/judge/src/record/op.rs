@@ -7,16 +7,18 @@ use super::{Grant, is_zero};
 use crate::text::Text;
 use serde::{Deserialize, Serialize};
 
-/// A client's request, as a step of a test plan or a call in a history. Passwords are represented by ids.
+/// A request that a client sends to the cluster. The same type is used for a step of a test plan and for a call in a
+/// history. It holds no real passwords: a short id stands in for each password.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "do", rename_all = "kebab-case", deny_unknown_fields)]
 #[non_exhaustive]
 pub enum Op {
-    /// Authenticate: logs in. The history identifies the issued token by this call's number.
+    /// Authenticate: logs a user in and returns a token. A history does not store the token. It refers to the token by
+    /// the call number of this login.
     Login {
         /// User who logs in.
         user: Text,
-        /// Id that stands for the password.
+        /// Short id that stands in for the password. Histories do not contain real passwords.
         password: Text,
     },
     /// AuthEnable: enables authentication.
@@ -34,7 +36,7 @@ pub enum Op {
     },
     /// UserDelete: deletes a user.
     UserDelete {
-        /// User to delete, together with its role grants and tokens.
+        /// User to delete. The user's role grants and tokens are deleted too.
         user: Text,
     },
     /// UserGet: returns a user's roles.
@@ -48,7 +50,7 @@ pub enum Op {
     ChangePassword {
         /// User whose password changes. The user's existing tokens become invalid.
         user: Text,
-        /// Id of the new password.
+        /// Short id that stands in for the new password. Histories do not contain real passwords.
         password: Text,
     },
     /// UserGrantRole: grants a role to a user.
@@ -93,9 +95,10 @@ pub enum Op {
     RevokePermission {
         /// Role that loses the permission.
         role: Text,
-        /// First key of the permission.
+        /// First key of the key range of the permission to revoke.
         key: Text,
-        /// Range end of the permission, exactly as it was granted.
+        /// End of the key range of the permission to revoke. It must be exactly the range end with which the permission
+        /// was granted.
         #[serde(default, skip_serializing_if = "Text::is_empty")]
         range_end: Text,
     },
@@ -131,7 +134,7 @@ pub enum Op {
         /// Whether to return only the number of keys.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         count_only: bool,
-        /// Whether to receive the response in chunks, using RangeStream.
+        /// Whether the client uses the streaming RangeStream call, which returns the response in several parts.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         in_parts: bool,
     },
@@ -162,7 +165,7 @@ pub enum Op {
     LeaseGrant {
         /// Id of the new lease. It must not be 0.
         lease: i64,
-        /// Requested time to live, in seconds. A member may grant more.
+        /// Requested time to live, in seconds. The member may grant a longer time.
         ttl: i64,
     },
     /// LeaseRevoke: revokes a lease.
@@ -170,7 +173,7 @@ pub enum Op {
         /// Lease to revoke. Its keys are deleted.
         lease: i64,
     },
-    /// LeaseKeepAlive: renews a lease with a single message on a new stream.
+    /// LeaseKeepAlive: renews a lease once. The client opens a new stream and sends a single request on it.
     LeaseKeepAlive {
         /// Lease to renew.
         lease: i64,
@@ -189,47 +192,53 @@ pub enum Op {
     Lock {
         /// Name of the lock.
         name: Text,
-        /// Lease that will hold the lock. It must not be 0.
+        /// Id of the lease to which the caller's lock key is attached. It must not be 0.
         lease: i64,
     },
-    /// Unlock: releases a lock, or leaves its queue.
+    /// Unlock: releases a lock. If the caller is still waiting for the lock, this removes the caller from the queue of
+    /// waiters.
     Unlock {
         /// Name of the lock.
         name: Text,
-        /// Lease that holds the lock or waits for it.
+        /// Id of the lease with which the caller acquired the lock or is waiting for it.
         lease: i64,
     },
-    /// Campaign: joins the queue of an election, and waits to become its leader. It works like Lock, except that the
-    /// candidate's key also stores a value.
+    /// Campaign, of etcd's Election service: joins the queue of candidates for an election, and waits until the caller
+    /// is the election's leader. It works like Lock, except that the candidate's key also stores a value.
     Campaign {
         /// Name of the election.
         name: Text,
-        /// Lease of the candidate. It must not be 0.
+        /// Id of the lease to which the candidate's key is attached. It must not be 0.
         lease: i64,
-        /// Value that the candidate proclaims.
+        /// Value that the candidate publishes once it is the election's leader.
         value: Text,
     },
-    /// Proclaim: changes the value that an election's leader publishes.
+    /// Proclaim, of etcd's Election service: changes the value that the election's leader publishes.
     Proclaim {
-        /// Name of the election.
+        /// Name of the election in etcd's Election service.
         name: Text,
-        /// Lease of the leader.
+        /// Id of the lease with which the election's leader campaigned.
         lease: i64,
         /// New value to proclaim.
         value: Text,
-        /// Create revision of the leader's key, from the Campaign response. In a test plan, 0 is a placeholder: the
-        /// client fills in the revision that it last received, or 1 if it has received none.
+        /// Create revision of the election leader's key, as the Campaign call returned it.
+        ///
+        /// A test plan cannot know this revision in advance, so it may give 0 as a placeholder. The client then sends
+        /// the revision from its last Campaign response, or 1 if it has had no such response.
         #[serde(default, skip_serializing_if = "is_zero")]
         elected: i64,
     },
-    /// Resign: gives up the leadership of an election. It also succeeds if the caller is no longer the leader.
+    /// Resign, of etcd's Election service: gives up the leadership of an election. The call also succeeds if the caller
+    /// is no longer the leader.
     Resign {
-        /// Name of the election.
+        /// Name of the election in etcd's Election service.
         name: Text,
-        /// Lease of the leader.
+        /// Id of the lease with which the election's leader campaigned.
         lease: i64,
-        /// Create revision of the leader's key, from the Campaign response. In a test plan, 0 is a placeholder, as it
-        /// is for Proclaim.
+        /// Create revision of the election leader's key, as the Campaign call returned it.
+        ///
+        /// A test plan cannot know this revision in advance, so it may give 0 as a placeholder. The client then fills
+        /// in the revision, as it does for Proclaim.
         #[serde(default, skip_serializing_if = "is_zero")]
         elected: i64,
     },
@@ -243,7 +252,7 @@ pub enum Op {
     },
     /// MemberPromote: promotes a learner to a voting member.
     MemberPromote {
-        /// Number of the learner.
+        /// Member number of the learner to promote.
         new: u64,
     },
     /// MemberRemove: removes a member permanently.
@@ -251,7 +260,8 @@ pub enum Op {
         /// Number of the member to remove.
         old: u64,
     },
-    /// Compact: discards the versions that were overwritten or deleted before a revision.
+    /// Compact: discards old versions of keys. A version is discarded if it was overwritten or deleted before
+    /// `revision`.
     Compact {
         /// Oldest key-value revision that remains readable.
         revision: i64,
@@ -266,8 +276,8 @@ pub enum Op {
         /// Number of the member whose alarm is disarmed.
         of: u64,
     },
-    /// MemberList: lists the members. The [response](super::Reply::names) has their names, such as `n1`. Histories that
-    /// earlier releases wrote do not have the names.
+    /// MemberList: lists the members. The history stores their names, such as `n1`, in the response's
+    /// [`names`](super::Reply::names) field. That field is empty in histories that earlier releases wrote.
     MemberList {
         /// Whether to read the member's local state, without a ReadIndex.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -277,7 +287,7 @@ pub enum Op {
     Alarms {},
     /// MoveLeader: transfers raft leadership. Only the current leader accepts this call.
     MoveLeader {
-        /// Number of the new leader.
+        /// Number of the member that is to become the leader.
         to: u64,
     },
     /// Defragment: defragments the store of the member that receives the call.
@@ -292,7 +302,7 @@ pub enum Op {
         /// First revision to watch, or 0 to start with the next change.
         #[serde(default, skip_serializing_if = "is_zero")]
         start_revision: i64,
-        /// Time for which the client listens, in milliseconds.
+        /// Time for which the client keeps the stream open and receives responses, in milliseconds.
         for_ms: u64,
     },
     /// A request to etcd's v2 API over HTTP. Each request carries its own credentials.
@@ -300,13 +310,13 @@ pub enum Op {
         /// User name, or empty for an anonymous caller.
         #[serde(default, skip_serializing_if = "Text::is_empty")]
         user: Text,
-        /// Id that stands for the password.
+        /// Short id that stands in for the password. Histories do not contain real passwords.
         #[serde(default, skip_serializing_if = "Text::is_empty")]
         password: Text,
         /// The v2 request.
         ask: V2Ask,
     },
-    /// Put with the options `ignore_value` and `ignore_lease`.
+    /// A put that can use etcd's options `ignore_value` and `ignore_lease`.
     PutWith {
         /// Key to write.
         key: Text,
@@ -319,11 +329,12 @@ pub enum Op {
         /// Lease to attach the key to, or 0 for none.
         #[serde(default, skip_serializing_if = "is_zero")]
         lease: i64,
-        /// Options that keep the key's current value or lease.
+        /// Options that make the put keep the key's current value or its current lease.
         #[serde(default)]
         options: PutOptions,
     },
-    /// Range with revision filters, sorting or `keys_only`.
+    /// A range read that uses additional options. It can filter keys by revision, sort the result, or return keys
+    /// without their values.
     GetWith {
         /// First key of the range.
         key: Text,
@@ -343,7 +354,8 @@ pub enum Op {
         #[serde(default)]
         options: Box<GetOptions>,
     },
-    /// Watch with event filters, previous values, progress notifications or a second watch on the same stream.
+    /// A watch that uses additional options. It can filter events, request previous values, request progress
+    /// notifications, or open a second watch on the same stream.
     WatchWith {
         /// First key of the range.
         key: Text,
@@ -353,32 +365,33 @@ pub enum Op {
         /// First revision to watch, or 0 to start with the next change.
         #[serde(default, skip_serializing_if = "is_zero")]
         start_revision: i64,
-        /// Time for which the client listens, in milliseconds.
+        /// Time for which the client keeps the stream open and receives responses, in milliseconds.
         for_ms: u64,
-        /// Event filters and requests for additional information.
+        /// Options that filter the watch's events or request additional information, such as previous values.
         #[serde(default)]
         options: WatchOptions,
     },
-    /// Leader: returns the key of an election's current leader.
+    /// Leader, of etcd's Election service: returns the key of the election's current leader.
     Leader {
-        /// Name of the election.
+        /// Name of the election in etcd's Election service.
         name: Text,
     },
-    /// Observe: follows an election. The [response](super::Reply::kvs) lists each successive leader's key, with every
-    /// value that the leader proclaimed.
+    /// Observe, of etcd's Election service: reports the leaders of an election as they change. The history stores the
+    /// reports in the response's [`kvs`](super::Reply::kvs) field. That field lists the key of each successive leader,
+    /// with every value that the leader published.
     Observe {
-        /// Name of the election.
+        /// Name of the election in etcd's Election service.
         name: Text,
-        /// Time for which the client listens, in milliseconds.
+        /// Time for which the client keeps the stream open and receives responses, in milliseconds.
         for_ms: u64,
     },
-    /// Status: returns a member's status. The [response](super::Reply::count) holds the applied index that the member
-    /// reports.
+    /// Status: returns the status of the member that receives the call. The history stores the applied index that the
+    /// member reports in the response's [`count`](super::Reply::count) field.
     Status {},
     /// Snapshot: downloads a complete backup. The response holds the backup's revision.
     Snapshot {},
-    /// A health check. The response's [`names`](super::Reply::names) holds [`HealthProbe::HEALTHY`] if the member is
-    /// healthy, and is empty otherwise.
+    /// A health check. If the member is healthy, the response's [`names`](super::Reply::names) field holds the string
+    /// [`HealthProbe::HEALTHY`]. Otherwise that field is empty.
     Health {
         /// Health endpoint to query.
         probe: HealthProbe,
@@ -390,23 +403,24 @@ pub enum Op {
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]
 pub enum HealthProbe {
-    /// `grpc.health.v1.Health/Check`.
+    /// The gRPC method `grpc.health.v1.Health/Check`.
     Grpc,
-    /// `/health?serializable=true`.
+    /// The HTTP endpoint `/health?serializable=true`.
     Health,
-    /// `/readyz`.
+    /// The HTTP endpoint `/readyz`.
     Readyz,
-    /// `/livez`.
+    /// The HTTP endpoint `/livez`.
     Livez,
 }
 
 impl HealthProbe {
-    /// The string that a health check's response holds in `names` if the member reports itself healthy.
+    /// The string that marks a healthy member. If a member reports that it is healthy, the `names` field of the health
+    /// check's response holds this string.
     pub const HEALTHY: &str = "healthy";
 }
 
 impl Op {
-    /// Returns whether the operation involves a lease, including lock and election calls.
+    /// Returns whether the operation involves a lease. Calls to etcd's Lock and Election services always do.
     pub fn is_about_leases(&self) -> bool {
         match self {
             Op::LeaseGrant { .. }
@@ -429,8 +443,9 @@ impl Op {
         }
     }
 
-    /// Returns whether the operation uses a less common feature: the options of `PutWith`, `GetWith` or `WatchWith`, or
-    /// a transaction comparison that tests a lease, covers a key range or is not an equality.
+    /// Returns whether the operation uses one of the less common features of etcd's API. This is true for `PutWith`,
+    /// `GetWith` and `WatchWith`. It is also true for a transaction with a comparison that tests a lease, tests a key
+    /// range, or uses an operator other than equality.
     pub fn has_options(&self) -> bool {
         match self {
             Op::PutWith { .. } | Op::GetWith { .. } | Op::WatchWith { .. } => true,
@@ -447,9 +462,11 @@ impl Op {
         }
     }
 
-    /// Returns the key-value operation that a member executes first for a lock or election call. That operation
-    /// creates, updates or deletes the key that marks the caller's place in the queue. Returns `None` for all other
-    /// calls.
+    /// Returns the key-value operation with which a member begins to execute a lock call or an election call. Returns
+    /// `None` for all other calls.
+    ///
+    /// The clients that use a lock or an election form a queue, and each client's place in that queue is a key. The
+    /// returned operation creates, updates or deletes the caller's key.
     pub fn place(&self) -> Option<Op> {
         let (Op::Lock { name, lease }
         | Op::Unlock { name, lease }
@@ -508,8 +525,8 @@ impl Op {
         })
     }
 
-    /// Returns whether this is a cluster or maintenance call that writes no raft log entry, such as MemberList or
-    /// Defragment.
+    /// Returns whether this is one of the calls to etcd's Cluster, Maintenance or health services that write no raft
+    /// log entry. Examples are MemberList and Defragment.
     pub fn is_maintenance(&self) -> bool {
         matches!(
             self,
@@ -523,7 +540,8 @@ impl Op {
         )
     }
 
-    /// Returns whether this is a key-value operation, which is allowed inside a transaction.
+    /// Returns whether this operation is a put, a range read, a delete or a transaction. Only these key-value
+    /// operations may appear inside a transaction.
     pub fn is_data(&self) -> bool {
         matches!(
             self,
@@ -536,8 +554,9 @@ impl Op {
         )
     }
 
-    /// Returns whether a member serves the call from its local, possibly stale state, without a ReadIndex. Besides
-    /// serializable reads, this includes watches and transactions that have comparisons but no operations.
+    /// Returns whether a member answers this call from its local state, which may be stale, without a ReadIndex
+    /// request. Serializable reads are answered in this way. So are watches, and transactions that have comparisons but
+    /// no operations.
     pub fn is_local(&self) -> bool {
         let is_local_get = |op: &Op| {
             matches!(
@@ -566,8 +585,8 @@ impl Op {
     }
 }
 
-/// Returns the key that marks the place of `lease` in the queue of the lock or election `name`: the name, a slash and
-/// the lease id in hex.
+/// Returns the key that represents a client's place in the queue of a lock or an election. `name` is the name of the
+/// lock or election, and `lease` is the client's lease id. The key has the form `<name>/<lease id in hex>`.
 pub fn place_key(name: &str, lease: i64) -> String {
     format!("{name}/{lease:x}")
 }

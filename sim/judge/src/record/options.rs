@@ -20,7 +20,8 @@ pub struct PutOptions {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct GetOptions {
-    /// Field by which the pairs are sorted. Ties stay in key order.
+    /// The field by which the returned key-value pairs are sorted. Pairs that are equal in this field stay in key
+    /// order.
     #[serde(default)]
     pub sort_by: SortBy,
     /// Whether to sort in descending order.
@@ -44,10 +45,12 @@ pub struct GetOptions {
 }
 
 impl GetOptions {
-    /// Builds the [`names`](super::Reply::names) field of a range response. It lists the lease of each returned key,
-    /// followed by the string `more` if the limit truncated the result.
+    /// Builds the [`names`](super::Reply::names) field for the response to a range read. For such a read, the history
+    /// uses this field to store two things. The first is the lease of each returned key. The second is the string
+    /// `more`, which is appended if the read's limit cut the result short.
     ///
-    /// The leases are omitted for a read at a past `revision`, because the checker's model does not keep past leases.
+    /// If the read is at a past `revision`, the leases are omitted, because the checker's model does not remember past
+    /// leases.
     pub fn names(revision: i64, leases: impl Iterator<Item = i64>, more: bool) -> Vec<Text> {
         let leases = leases.filter(|_| revision == 0);
         let leases = leases.map(|lease| format!("lease {lease}").into());
@@ -55,20 +58,20 @@ impl GetOptions {
     }
 }
 
-/// Field by which the pairs of a range response are sorted.
+/// The field by which the key-value pairs in the response to a range read are sorted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum SortBy {
-    /// The key.
+    /// Sort by the key.
     #[default]
     Key,
-    /// Number of puts since the key was created.
+    /// Sort by the key's version, which is the number of puts since the key was created.
     Version,
-    /// Revision of the put that created the key.
+    /// Sort by the key's create revision, which is the revision of the put that created the key.
     CreateRevision,
-    /// Revision of the last put.
+    /// Sort by the key's mod revision, which is the revision of its last put.
     ModRevision,
-    /// The value.
+    /// Sort by the value.
     Value,
 }
 
@@ -82,20 +85,22 @@ pub struct WatchOptions {
     /// Whether to filter out delete events.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub no_delete: bool,
-    /// Whether to request each key's previous value. The [response](super::Reply::kvs) then has one key-value pair per
-    /// event. The pair is empty if the key did not exist before the event.
+    /// Whether each watch event should include the key's previous value. If true, the response's
+    /// [`kvs`](super::Reply::kvs) field has one key-value pair for each event. That pair is empty if the key did not
+    /// exist before the event.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub prev_kv: bool,
-    /// Whether to request progress notifications. Each notification is recorded as a nested
-    /// [response](super::Reply::responses) that holds its revision and the number of events received before it.
+    /// Whether to request progress notifications. The history stores each notification as one element of the watch
+    /// response's [`responses`](super::Reply::responses) field. That element holds the notification's revision, and the
+    /// number of events that the client had received before the notification.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub progress: bool,
-    /// Whether the client first opens a second, identical watch on the same stream. It cancels that extra watch halfway
-    /// through the listening time.
+    /// Whether the client opens a duplicate (twin) of the watch on the same stream, before it opens the main watch. The
+    /// client cancels the duplicate when half of the watch's duration has passed.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub twin: bool,
-    /// Whether the client opens a second, identical watch on the same stream after the main one. It cancels that extra
-    /// watch halfway through the listening time.
+    /// Whether the client opens a duplicate (twin) of the watch on the same stream, after it has opened the main watch.
+    /// The client cancels the duplicate when half of the watch's duration has passed.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub twin_behind: bool,
 }

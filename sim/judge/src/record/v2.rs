@@ -31,10 +31,10 @@ pub enum V2Ask {
     User {
         /// Name of the user.
         name: Text,
-        /// Id that stands for the password.
+        /// Short id that stands in for the user's password. Histories do not contain real passwords.
         password: Text,
-        /// Roles of the new user. Empty for a password change. Also empty for the user `root`, which always has the
-        /// role `root`.
+        /// Roles that a new user starts with. The list is empty if the request changes a password. It is also empty for
+        /// the user `root`, which always has the role `root`.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         roles: Vec<Text>,
     },
@@ -61,10 +61,10 @@ pub enum V2Ask {
     Role {
         /// Name of the role.
         role: Text,
-        /// Patterns of keys that may be read.
+        /// Patterns of the keys that the role may read.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         read: Vec<Text>,
-        /// Patterns of keys that may be written.
+        /// Patterns of the keys that the role may write.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         write: Vec<Text>,
     },
@@ -73,18 +73,18 @@ pub enum V2Ask {
         /// Role to delete.
         role: Text,
     },
-    /// Grants a role read and write access to a key pattern.
+    /// Grants a role both read access and write access to the keys that match a pattern.
     Allow {
         /// Name of the role.
         role: Text,
-        /// Key pattern to grant.
+        /// Pattern of the keys to which the role gets access.
         pattern: Text,
     },
-    /// Revokes a role's read and write access to a key pattern.
+    /// Revokes both the read access and the write access of a role to the keys that match a pattern.
     Forbid {
         /// Name of the role.
         role: Text,
-        /// Key pattern to revoke.
+        /// Pattern of the keys to which the role loses access.
         pattern: Text,
     },
     /// Enables v2 authentication.

@@ -7,15 +7,16 @@ use crate::record::{History, Op, Outcome, Reply, TokenRules, What};
 use crate::words;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Stand-in for the index of the return event of a call that never returned. It is greater than every real event index.
+/// Value that is used as the index of a call's return event if the call never returned. It is greater than every real
+/// event index.
 pub(super) const NEVER: usize = usize::MAX;
 
-/// Result of a call, as the search interprets it.
+/// Outcome of a call, classified by what it tells the linearization search.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum CallResult<'h> {
     /// The call succeeded with this response.
     Done(&'h Reply),
-    /// The call was rejected with an error that the model can verify, and had no effect.
+    /// The call was rejected and had no effect. The model can check whether this error was the correct response.
     Refused(Refusal),
     /// The outcome is indeterminate: the call may or may not have taken effect.
     Unknown,
@@ -30,45 +31,50 @@ pub(super) struct ObservedCall<'h> {
     pub(super) number: u64,
     pub(super) client: &'h str,
     pub(super) member: u64,
-    /// Call number of the login that issued the token which this call presents, if any.
+    /// The token that this call presents, if any. The token is identified by the call number of the login that issued
+    /// it.
     pub(super) token: Option<u64>,
-    /// User of the presented token, or empty without a token.
+    /// Name of the user to whom the call's token was issued. It is empty if the call has no token.
     pub(super) user: &'h str,
     pub(super) op: &'h Op,
-    /// Index of the call's invoke event. `sent_us` is its time in microseconds.
+    /// Position of the call's invoke event in the history's list of events. The field `sent_us` holds the time of that
+    /// event in microseconds.
     pub(super) sent: usize,
     pub(super) sent_us: u64,
-    /// Index of the call's return event, or [`NEVER`] if there is none. `ended_us` is its time in microseconds.
+    /// Position of the call's return event in the history's list of events, or [`NEVER`] if the call never returned.
+    /// The field `ended_us` holds the time of that event in microseconds.
     pub(super) ended: usize,
     pub(super) ended_us: u64,
     pub(super) result: CallResult<'h>,
-    /// Whether the call's token may have expired or been evicted by now, given the configured token lifetime and
-    /// per-user limit.
+    /// Whether the call's token may have expired or been evicted by the time that the call returned. This is estimated
+    /// from the configured token lifetime and the limit on tokens per user.
     pub(super) token_may_have_expired: bool,
-    /// For a login: whether any call presents its token.
+    /// Whether this call is a login whose token is later presented by some call in the history.
     pub(super) token_is_used: bool,
-    /// Whether this serializable read is included in the linearization search. Normally, such reads are left out and
-    /// checked afterwards.
+    /// Whether this call is a serializable read that has been added to the linearization search. By default the search
+    /// leaves serializable reads out, and they are checked afterwards against the linearization that the search found.
     pub(super) is_read_in_search: bool,
 }
 
-/// A call that the search cannot check, and the reason.
+/// A call that the linearization search cannot check, together with a sentence that says why.
 #[derive(Debug)]
 pub(super) struct UnsupportedCall {
     pub(super) sentence: String,
     pub(super) call: u64,
 }
 
-/// Collects the calls in the order in which they were sent.
+/// Extracts the calls from `history`, in the order in which they were sent.
 ///
 /// # Errors
-/// Returns an error for the first call that cannot be checked from client observations alone:
-/// - a rejection that the model does not know;
-/// - a call that involves leases, because clients do not see a lease expire and delete its keys;
+/// Returns an error for the first call that cannot be checked using only what the clients observed. These calls are:
+/// - a call that was rejected with an error that the model does not know;
+/// - a call that involves a lease, because clients do not see when a lease expires and its keys are deleted;
 /// - a call that depends on past revisions, if automatic compaction is enabled;
-/// - a watch, whose events come from many revisions;
-/// - a call that reports one member's state or has less common options;
-/// - a call authenticated by a certificate, or one that yields a JWT, which carries its own expiry.
+/// - a watch, because its events come from many revisions;
+/// - a call that reports the state of one member;
+/// - a call that uses less common options, such as sorting;
+/// - a call that is authenticated by a client certificate;
+/// - a call that obtains a JWT, because a JWT carries its own expiry time.
 pub(super) fn read(history: &History) -> Result<Vec<ObservedCall<'_>>, UnsupportedCall> {
     let mut calls: Vec<ObservedCall<'_>> = Vec::new();
     let mut indices = BTreeMap::new();
@@ -141,8 +147,10 @@ pub(super) fn read(history: &History) -> Result<Vec<ObservedCall<'_>>, Unsupport
     Ok(calls)
 }
 
-/// Returns an error for a call whose response depends on more than the order of the calls, such as a lease call.
-/// `auto_compacts` is whether automatic compaction is enabled.
+/// Returns an error if the linearization search cannot check the call. That is the case if the call's response depends
+/// on more than the order of the calls. For example, the response to a lease call depends on when the lease expires.
+///
+/// `auto_compacts` is true if automatic compaction is enabled.
 fn ensure_supported(
     number: u64,
     client: &str,
@@ -183,8 +191,8 @@ fn depends_on_compaction(op: &Op) -> bool {
     }
 }
 
-/// Returns a copy of `calls` in which only the calls in `set` keep their responses. Every other call gets an unknown
-/// outcome: it may have taken effect at any time after it was sent, or never.
+/// Returns a copy of `calls` in which only the calls whose indices are in `set` keep their responses. The outcome of
+/// every other call becomes unknown. Such a call may have taken effect at any time after it was sent, or not at all.
 pub(super) fn with_answers_of<'h>(
     calls: &[ObservedCall<'h>],
     set: &BTreeSet<usize>,
@@ -244,9 +252,12 @@ fn classify_outcome<'h>(
 
 /// Sets `token_may_have_expired` on each call whose token may have expired or been evicted.
 ///
-/// Using a token refreshes it, but clients cannot see when the refresh takes effect. A token's age is therefore counted
-/// from its login, and all logins of the user count towards the per-user limit. As a result, the search may miss a
-/// wrongly rejected token, but it never reports a correct rejection as a violation.
+/// Using a token refreshes it, but clients cannot see when a refresh takes effect. This function therefore assumes the
+/// worst case. It counts a token's age from its login, and it counts every login of a user towards the limit on tokens
+/// per user.
+///
+/// As a result, the search may fail to notice that a member wrongly rejected a token. However, the search never reports
+/// a correct rejection as a violation.
 fn mark_expirable_tokens(calls: &mut [ObservedCall<'_>], rules: TokenRules) {
     let slack = rules.ttl_ms.saturating_mul(rules.drift_ppm) / 1000; // Microseconds.
     let lifetime_us = rules.ttl_ms.saturating_mul(1000).saturating_sub(slack);
@@ -272,26 +283,32 @@ fn mark_expirable_tokens(calls: &mut [ObservedCall<'_>], rules: TokenRules) {
 }
 
 impl ObservedCall<'_> {
-    /// Returns whether the call is a read of a member's possibly stale local state that is left out of the
-    /// linearization search.
+    /// Returns whether the linearization search leaves this call out because it is a local read. A member answers a
+    /// local read, such as a serializable one, from its own state, which may be stale. Returns false for a local read
+    /// that has been added to the search.
     pub(super) fn is_local(&self) -> bool {
         self.op.is_local() && !self.is_read_in_search
     }
 
-    /// Returns whether the call has a response that reveals something about the state.
+    /// Returns whether the call has a response that the model can check. This is true for a success, and for an error
+    /// that depends on the state. It is false for an unknown outcome, and for an error that says nothing about the
+    /// state.
     pub(super) fn is_answered(&self) -> bool {
         matches!(self.result, CallResult::Done(_) | CallResult::Refused(_))
     }
 
-    /// Returns the index of the history event after which the call may take effect. This is normally its invoke event.
-    /// For a serializable read in the search it is 0, because such a read may return any state since the start of the
-    /// run.
+    /// Returns the earliest point at which the call can take effect, as the index of a history event. Normally this is
+    /// the call's invoke event.
+    ///
+    /// The result is 0 for a serializable read that has been added to the search. Such a read may be stale, so it may
+    /// return any state since the start of the run.
     pub(super) fn earliest(&self) -> usize {
         if self.is_read_in_search { 0 } else { self.sent }
     }
 
-    /// Returns whether this call's member answered `other` before this call was sent. If so, this call must see a state
-    /// at least as new as the one that `other` saw.
+    /// Returns whether this call must come after `other`, because both went to the same member and the member answered
+    /// `other` before this call was sent. This call must then see a state that is at least as new as the state that
+    /// `other` saw.
     pub(super) fn comes_after(&self, other: &ObservedCall<'_>) -> bool {
         other.member == self.member && other.is_answered() && other.ended < self.sent
     }

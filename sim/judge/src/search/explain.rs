@@ -13,29 +13,32 @@ use crate::record::{Op, TokenRules};
 use crate::words;
 use std::collections::BTreeSet;
 
-/// Explanation of why no order of the calls explains the responses.
+/// Report for the user that says why a history is not linearizable, with a counterexample.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NoOrderExplanation {
-    /// Id of the violated property: `LIN` for linearizability in general, or a more specific id such as `P2` if the
-    /// calls show which rule was broken.
+    /// Id of the violated correctness property. It is a specific id, such as `P2`, if the calls show which rule was
+    /// broken. Otherwise it is `LIN`, which stands for linearizability in general.
     pub property: &'static str,
     /// One sentence that states what happened and what was expected.
     pub sentence: String,
-    /// Call numbers of the counterexample: calls whose responses contradict each other, whatever the other calls
-    /// returned.
+    /// Call numbers of the calls that form the counterexample. The responses of these calls contradict each other,
+    /// regardless of what any other call returned.
     pub calls: Vec<u64>,
-    /// Whether `calls` is minimal, meaning that a valid order exists if any one of their responses is ignored. If
-    /// false, the minimisation reached its step limit.
+    /// Whether the counterexample in `calls` is minimal. It is minimal if ignoring the response of any one of its calls
+    /// makes the others linearizable. If this is false, the minimisation reached its step limit before it could show
+    /// that.
     pub is_minimal: bool,
-    /// Lines of text that list the conflicting calls, their longest valid order, and the call that cannot follow.
+    /// Lines of text for the user. They list the calls that contradict each other, the longest valid order of those
+    /// calls, and the call that cannot be appended to that order.
     pub lines: Vec<String>,
 }
 
 /// Maximum number of calls listed in an explanation, one per line.
 const LISTED_MAX: usize = 40;
 
-/// Step and state limits for finding the longest valid partial linearization of the whole history, which an explanation
-/// uses to show the expected state.
+/// Limits on the steps and the stored states of the search that prepares the explanation of a violation. That search
+/// finds the longest valid order of calls in the whole history. The explanation then shows the state after those calls
+/// as the expected state.
 const PREFIX_BUDGET: Budget = Budget {
     steps: 300_000,
     states: 100_000,
@@ -73,7 +76,8 @@ pub(super) fn explain<'h>(
     }
 }
 
-/// Lists the calls of the counterexample and the logins that issued their tokens.
+/// Returns lines of text that list the calls of the counterexample, followed by the logins that issued the tokens of
+/// those calls.
 fn list_counterexample(
     calls: &[ObservedCall<'_>],
     minimised: &MinimisedCounterexample,
@@ -103,7 +107,8 @@ fn list_counterexample(
     lines
 }
 
-/// The violated property, a one-sentence summary and further lines of explanation.
+/// Diagnosis of a violation, as a tuple of the violated property's id, a one-sentence summary, and further lines of
+/// explanation.
 type ViolationDiagnosis = (&'static str, String, Vec<String>);
 
 fn diagnose_contradiction(
@@ -165,17 +170,22 @@ fn diagnose_failed_search(
     (property, what, lines)
 }
 
-/// The longest valid partial linearization of the whole history, with the call that cannot follow it.
+/// The longest valid order of calls that the search found in a history that is not linearizable. Also holds the call
+/// that cannot be appended to that order.
 struct OrderPrefix {
     last: Option<usize>,
     /// Model state after the last call of the partial linearization.
     state: SearchState,
-    /// Index of the counterexample's call that is due next but cannot be added to the partial linearization.
+    /// Index of the call that cannot be appended to the partial linearization. Among the counterexample's calls that
+    /// are not in that linearization, it is the one that returned first.
     next: usize,
 }
 
-/// Finds the longest valid partial linearization of the whole history. Returns `None` if it contains all calls in
-/// `shown`, or if the responses contradict each other so directly that no search is run.
+/// Finds the longest valid order of calls that the search can reach in the whole history. `shown` holds the indices of
+/// the calls that the explanation lists.
+///
+/// Returns `None` if that order contains every call in `shown`. Also returns `None` if the responses contradict each
+/// other directly, because no search is run in that case.
 fn longest_prefix(calls: &[ObservedCall<'_>], shown: &BTreeSet<usize>) -> Option<OrderPrefix> {
     let constraints = OrderConstraints::new(calls, |_| true).ok()?;
     let whole = OrderSearchInput::new(&constraints, SearchScope::Whole);
@@ -219,7 +229,8 @@ fn describe_prefix(calls: &[ObservedCall<'_>], deepest: &[usize], set: &BTreeSet
     format!("longest valid order of these calls: {}", names.join(", "))
 }
 
-/// Returns the property that `next` violates in `state`, and a description of the violation.
+/// Works out which correctness property is violated when the call `next` is executed in `state`. Returns the id of that
+/// property and a description of the violation. `kept` holds the indices of the counterexample's calls.
 fn classify_violation(
     calls: &[ObservedCall<'_>],
     kept: &BTreeSet<usize>,
@@ -287,7 +298,8 @@ fn may_grant_access(op: &Op) -> bool {
     )
 }
 
-/// Describes the parts of the state that are relevant to the call, one line each.
+/// Returns lines of text that describe the parts of `state` that are relevant to the call `next`, such as the caller's
+/// roles and permissions.
 fn describe_relevant_state(next: &ObservedCall<'_>, state: &SearchState) -> Vec<String> {
     let accounts = state.model.accounts();
     let flag = if accounts.is_enabled() { "on" } else { "off" };
@@ -335,7 +347,7 @@ fn describe_role(state: &SearchState, role: &str) -> String {
     format!("role {role} gives [{}]", grants.join(", "))
 }
 
-/// Describes a call, such as `call 41 (mallory put /app/x on n2 at 6.120 s)`.
+/// Returns a description of a call for the user, such as `call 41 (mallory put /app/x on n2 at 6.120 s)`.
 pub(super) fn describe_call(call: &ObservedCall<'_>) -> String {
     format!(
         "call {} ({} {} on n{} at {})",

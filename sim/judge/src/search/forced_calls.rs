@@ -11,15 +11,18 @@ use super::slice::UserOrRoleSlice;
 use super::state::SearchScope;
 use crate::linearizability::Budget;
 
-/// Step limit of one search that tests whether an auth change can be left out. A search that exceeds it proves nothing.
+/// Step limit for one trial search. Each trial tests whether a linearization exists without one particular auth change
+/// of unknown outcome. If a trial reaches this limit, nothing is concluded about that change.
 const TRIAL_BUDGET: Budget = Budget {
     steps: 5_000,
     states: usize::MAX,
 };
 
 impl InferredCallOutcomes {
-    /// Finds the auth changes of unknown outcome that must have taken effect, because the calls of some user or role
-    /// have no valid order without them.
+    /// Finds the auth changes that must have taken effect although their outcome is unknown.
+    ///
+    /// Each element of `slices` selects the calls that concern one user or one role. If those calls are not
+    /// linearizable without a certain change, that change must have taken effect.
     pub(super) fn find<'h>(
         constraints: &OrderConstraints<'_, 'h>,
         slices: &[UserOrRoleSlice<'h>],
@@ -42,8 +45,10 @@ impl InferredCallOutcomes {
         forced
     }
 
-    /// Returns the index of the history event before which the call `id` must take effect for the calls in `part` to
-    /// have a valid order. Returns `None` if they can be ordered without that call.
+    /// Tests whether the calls in `part` can be linearized only if the call `id` takes effect.
+    ///
+    /// If so, returns the deadline of the call `id`, which is the index of the history event before which that call
+    /// must take effect. Returns `None` if the calls in `part` can be linearized without it.
     fn needed_by(&mut self, mut part: OrderSearchInput<'_, '_, '_>, id: usize) -> Option<usize> {
         let mut without = vec![id];
         for other in &part.optional {

@@ -10,16 +10,20 @@ use super::state::{CallStepResult, SearchScope, SearchState};
 use crate::linearizability::Budget;
 use std::collections::BTreeMap;
 
-/// Number of unexplained serializable reads that are added to the linearization search one at a time. After that, all
-/// remaining serializable reads are added at once.
+/// Limit on the number of serializable reads that are added to the linearization search one by one.
+///
+/// The search first leaves these reads out. If a read does not fit the linearization that was found, the read is added
+/// and the search runs again. Once this limit is reached, all remaining serializable reads are added together.
 const READS_ADDED_SINGLY_MAX: usize = 8;
 
-/// Returns the first serializable read whose response the linearization `order` does not explain. Returns `None` if
-/// there is none, or if another linearization is found that explains all reads.
+/// Checks the serializable reads against `order`, a linearization of the other calls. Returns the index of the first
+/// read whose response `order` does not explain. Returns `None` if `order` explains all reads, or if this function
+/// finds another linearization that does.
 ///
-/// Concurrent calls can be ordered either way, and a read can reveal which came first. An unexplained read is therefore
-/// added to the search, which then runs again. The read may take effect at any point before it returns, but only after
-/// the calls that its member had already answered.
+/// Another linearization may succeed because concurrent calls can be ordered either way, and a read can reveal which of
+/// them came first. This function therefore adds an unexplained read to the search and runs the search again. The added
+/// read may take effect at any point before it returns. However, it must come after the calls that its member had
+/// already answered.
 pub(super) fn find_unexplained_read(
     calls: &mut [ObservedCall<'_>],
     order: &[usize],
@@ -44,12 +48,17 @@ pub(super) fn find_unexplained_read(
     Some(first)
 }
 
-/// An answered call, as a pair: the index of its return event in the history, and the length of the prefix of the
-/// linearization that its member must have applied by then.
+/// Says how up to date a member must have been when it answered one call.
+///
+/// The first element is the index of the call's return event in the history. The second element is the number of calls,
+/// counted from the start of the linearization, that the member must have applied by then.
 type AnsweredCallPosition = (usize, usize);
 
-/// Returns the first serializable read whose response matches no state along the linearization `order`, or only a state
-/// older than one that its member had already served.
+/// Returns the index of the first serializable read that does not fit the linearization `order`, or `None` if all reads
+/// fit.
+///
+/// Executing `order` produces a sequence of states. A read fits if its response matches one of those states. The
+/// matching state must not be older than a state from which the same member had already answered a call.
 fn first_mismatch(calls: &[ObservedCall<'_>], order: &[usize]) -> Option<usize> {
     let mut states = vec![SearchState::default()];
     for id in order {

@@ -18,65 +18,73 @@ use crate::linearizability::Budget;
 use crate::record::{Op, TokenRules};
 use std::collections::BTreeSet;
 
-/// Divisor of the step budget: one trial search during minimisation may use at most the total divided by this number.
+/// Minimum number of trial searches for which the minimiser's step budget must suffice. One trial may therefore use at
+/// most the whole budget divided by this number.
 const TRIALS_PER_BUDGET: u64 = 20;
 
-/// Maximum number of steps of one trial search during minimisation. A contradiction among a few responses is either
-/// found quickly or not worth the time.
+/// Maximum number of steps in one trial search while a counterexample is minimised. If a few responses contradict each
+/// other, the search usually shows this quickly. A longer search is not worth the time.
 const TRIAL_STEPS_MAX: u64 = 300_000;
 
-/// The way in which a set of calls was shown to have no valid order.
+/// The evidence that a set of calls is not linearizable. It is used to explain a counterexample to the user.
 #[derive(Clone, Debug)]
 pub(super) enum NoOrderReason {
     /// The responses contradict each other directly, so no search was needed.
     Contradiction(ResponseContradiction),
-    /// One exhaustive search found no valid order of the calls.
+    /// A single search tried every possible order of the calls, and none was valid.
     Search {
         /// Indices of the calls in the longest valid partial order that the search reached.
         deepest: Vec<usize>,
     },
-    /// The calls are known to have no valid order, but no single search showed it, so there is no longest partial order
-    /// to report.
+    /// An earlier check proved that the calls are not linearizable, but the minimiser's own searches did not reproduce
+    /// that proof. There is therefore no partial linearization to show to the user.
     Proved,
 }
 
-/// A minimised set of calls that has no valid order.
+/// A set of calls that is not linearizable, after the calls that are not needed for the violation have been removed.
 #[derive(Debug)]
 pub(super) struct MinimisedCounterexample {
     /// Indices of the calls in the counterexample. The responses of all other calls are ignored.
     pub(super) set: BTreeSet<usize>,
-    /// Whether the counterexample is minimal: ignoring the response of any one of its calls makes a valid order
-    /// possible.
+    /// Whether the counterexample is known to be minimal. It is minimal if ignoring the response of any one of its
+    /// calls makes the others linearizable.
     pub(super) is_minimal: bool,
-    /// Logins that issued the tokens of the counterexample's calls. The contradiction does not depend on these logins,
-    /// but they help a person to understand why a token was wrongly accepted or rejected.
+    /// Indices of the login calls that issued the tokens used in the counterexample. The violation does not depend on
+    /// these logins. They are shown because they help the user to understand why a token was wrongly accepted or
+    /// rejected.
     pub(super) logins: BTreeSet<usize>,
-    /// The way in which the counterexample's calls, together with their logins, were shown to have no valid order.
+    /// The evidence that the counterexample is not linearizable. It was obtained for the counterexample's calls
+    /// together with the calls in `logins`.
     pub(super) refutation: NoOrderReason,
 }
 
-/// Shrinks a set of calls that has no valid order to a small counterexample.
+/// Reduces a non-linearizable set of calls to a small counterexample, by ignoring the responses that are not needed for
+/// the violation.
 pub(super) struct CounterexampleMinimiser<'c, 's, 'h> {
     calls: &'c [ObservedCall<'h>],
     rules: TokenRules,
     scope: SearchScope<'s, 'h>,
     budget: Budget,
-    /// Number of search steps that remain for all further trials of the minimisation.
+    /// Number of search steps that the minimiser may still spend, in total, on its remaining trial searches.
     steps_left: u64,
     trial_steps: u64,
-    /// The way in which the latest candidate counterexample was shown to have no valid order.
+    /// The evidence that the current counterexample is not linearizable. It is replaced each time a trial shows that a
+    /// set of calls is not linearizable.
     refutation: NoOrderReason,
 }
 
-/// Result of searching for a valid order when only a subset of the responses is kept.
+/// Result of one trial during the minimisation of a counterexample. A trial ignores some of the responses, and searches
+/// for a linearization that explains the others.
 enum TrialSearchResult {
     Order,
     NoOrder(NoOrderReason),
     OverBudget,
 }
 
-/// Looks for an auth slice (the calls that concern one user or role) that has no valid order, in a history that is
-/// known to have none. A slice is a better start for minimisation, because it has fewer calls.
+/// Looks for one user or role whose calls are not linearizable on their own. Such a subset of the calls is called a
+/// slice. The whole history must already be known not to be linearizable.
+///
+/// A slice has fewer calls than the whole history, so it is a better starting point for minimising the counterexample.
 pub(super) fn find_slice_without_order<'h>(
     calls: &[ObservedCall<'h>],
     budget: Budget,
@@ -100,7 +108,7 @@ pub(super) fn find_slice_without_order<'h>(
 }
 
 impl<'c, 's, 'h> CounterexampleMinimiser<'c, 's, 'h> {
-    /// Creates a minimiser for calls that `proof` has shown to have no valid order.
+    /// Creates a minimiser for `calls`. `proof` is the proof that these calls are not linearizable.
     pub(super) fn new(
         calls: &'c [ObservedCall<'h>],
         rules: TokenRules,
@@ -126,7 +134,7 @@ impl<'c, 's, 'h> CounterexampleMinimiser<'c, 's, 'h> {
         }
     }
 
-    /// Minimises the counterexample as far as the step budget allows.
+    /// Makes the counterexample as small as possible, until the search steps in the budget are used up.
     pub(super) fn run(mut self) -> MinimisedCounterexample {
         let mut set = self.answered();
         let starting_sets = [self.suspects(), set.clone()];
@@ -158,7 +166,8 @@ impl<'c, 's, 'h> CounterexampleMinimiser<'c, 's, 'h> {
         }
     }
 
-    /// Returns all calls whose responses constrain the search.
+    /// Returns the indices of all calls that have a known outcome. Serializable reads that the search leaves out are
+    /// not included.
     fn answered(&self) -> BTreeSet<usize> {
         let is_informative = |id: &usize| {
             let call = &self.calls[*id];
@@ -167,8 +176,8 @@ impl<'c, 's, 'h> CounterexampleMinimiser<'c, 's, 'h> {
         (0..self.calls.len()).filter(is_informative).collect()
     }
 
-    /// Returns the answered calls that are probably involved in the contradiction. Minimisation tries to start from
-    /// these.
+    /// Returns the indices of the answered calls that are probably involved in the violation. If these calls alone are
+    /// not linearizable, the minimiser starts from them instead of from all calls.
     fn suspects(&self) -> BTreeSet<usize> {
         let answered = self.answered();
         let is_suspect = |id: &usize| match (&self.refutation, self.scope) {
@@ -194,8 +203,8 @@ impl<'c, 's, 'h> CounterexampleMinimiser<'c, 's, 'h> {
         answered.into_iter().filter(is_suspect).collect()
     }
 
-    /// Removes chunks of calls from `set` as long as the rest still has no valid order. The chunk size is halved in
-    /// each round, down to single calls.
+    /// Shrinks the counterexample `set` by removing several calls at a time. A chunk of calls is removed if the
+    /// remaining calls are still not linearizable. The chunk size is halved in each round, down to a single call.
     fn remove_chunks(&mut self, mut set: BTreeSet<usize>) -> BTreeSet<usize> {
         let mut size = set.len().div_ceil(2);
         loop {
@@ -217,11 +226,14 @@ impl<'c, 's, 'h> CounterexampleMinimiser<'c, 's, 'h> {
         }
     }
 
-    /// Tries to remove each call on its own. Also returns whether every remaining call was shown to be necessary.
+    /// Tries to remove each call from the counterexample `set`, one call at a time. A call is removed if the other
+    /// calls are still not linearizable without it. Returns the smaller set, and whether every call in that set was
+    /// shown to be necessary.
     ///
-    /// One round is enough: a call that is necessary now stays necessary when other responses are dropped. Each trial
-    /// searches the whole history, because a valid order for the calls of one user or role does not imply one for all
-    /// calls.
+    /// One pass over the calls is enough, because a necessary call stays necessary when other calls are removed.
+    ///
+    /// Each trial searches the whole history, not just the calls of one user or role. The calls of one user or role can
+    /// be linearizable even if the whole history is not.
     fn remove_single_calls(&mut self, mut set: BTreeSet<usize>) -> (BTreeSet<usize>, bool) {
         let mut is_minimal = true;
         for id in set.clone() {
@@ -241,8 +253,10 @@ impl<'c, 's, 'h> CounterexampleMinimiser<'c, 's, 'h> {
         (set, is_minimal)
     }
 
-    /// Returns the index of the login that issued the token of the call `id`. Returns `None` if there is none, or if
-    /// the search is limited to the calls of another user or of a role.
+    /// Returns the index of the login call that issued the token which the call `id` presents.
+    ///
+    /// Returns `None` if there is no such login. Also returns `None` if the search covers only one user or role, and
+    /// the call `id` was not made by that user.
     fn login_of(&self, id: usize) -> Option<usize> {
         let call = &self.calls[id];
         let knows = match self.scope {
@@ -256,7 +270,8 @@ impl<'c, 's, 'h> CounterexampleMinimiser<'c, 's, 'h> {
         self.calls.iter().position(is_issuer)
     }
 
-    /// Sorts the calls in `set` by return time, and returns the shortest prefix that still has no valid order.
+    /// Shrinks the counterexample `set` by removing the calls that returned last. Returns the shortest list of
+    /// earliest-returning calls that is still not linearizable.
     fn shortest_failing_prefix(&mut self, set: BTreeSet<usize>) -> BTreeSet<usize> {
         let mut ends: Vec<usize> = set.iter().map(|id| self.calls[*id].ended).collect();
         ends.sort_unstable();
@@ -280,7 +295,9 @@ impl<'c, 's, 'h> CounterexampleMinimiser<'c, 's, 'h> {
             .map_or_else(|| set.clone(), |_| prefix_up_to(self, high))
     }
 
-    /// Returns whether the responses in `set` alone provably have no valid order.
+    /// Returns whether the responses of the calls in `set` are proved to contradict each other, so that no
+    /// linearization exists. The responses of all other calls are ignored. Returns false if the search reaches its step
+    /// limit.
     fn contradicts(&mut self, set: &BTreeSet<usize>) -> bool {
         match self.trial(set, self.scope) {
             TrialSearchResult::NoOrder(refutation) => {
@@ -291,8 +308,8 @@ impl<'c, 's, 'h> CounterexampleMinimiser<'c, 's, 'h> {
         }
     }
 
-    /// Returns whether `solve` finds a valid order for the responses in `set`. It is slower than one trial search, but
-    /// decides more cases.
+    /// Returns whether `solve` finds a linearization when only the calls in `set` keep their responses. `solve` is
+    /// slower than the single search that `trial` runs, but it reaches a result more often.
     fn has_order(&mut self, set: &BTreeSet<usize>) -> bool {
         let budget = self.trial_budget();
         self.steps_left = self.steps_left.saturating_sub(budget.steps);
@@ -307,7 +324,8 @@ impl<'c, 's, 'h> CounterexampleMinimiser<'c, 's, 'h> {
         }
     }
 
-    /// Searches for an order that explains the responses in `set`, treating all other outcomes as unknown.
+    /// Runs one search for a linearization in which only the calls in `set` keep their responses. Every other call is
+    /// treated as if its outcome were unknown.
     fn trial(&mut self, set: &BTreeSet<usize>, scope: SearchScope<'s, 'h>) -> TrialSearchResult {
         // Charge for building the problem as well.
         self.steps_left = self.steps_left.saturating_sub(self.calls.len() as u64);
@@ -332,7 +350,7 @@ impl<'c, 's, 'h> CounterexampleMinimiser<'c, 's, 'h> {
     }
 }
 
-/// Returns whether the operation may put a value at the key `to`.
+/// Returns whether `op` can write a value to the key named `to`. For a transaction, both branches are considered.
 fn may_put(op: &Op, to: &str) -> bool {
     match op {
         Op::Put { key, .. } => key == to,

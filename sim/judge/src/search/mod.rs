@@ -50,34 +50,37 @@ pub use crate::deprecated::search_aliases::*;
 pub enum SearchOutcome {
     /// The search found an order of the calls that explains every response.
     Ordered,
-    /// The search found an order of the calls that explains every response except that of one serializable read. This
-    /// is inconclusive, because another order might explain the read.
+    /// The search found a linearization, but the response of one serializable read does not fit it. This does not prove
+    /// a violation, because a different linearization might explain the read.
     Misfit {
         /// Call number of the serializable read whose response is not explained.
         call: u64,
-        /// One-sentence description of the problem.
+        /// One sentence for the user that explains why the call is a problem for the search.
         sentence: String,
     },
     /// No order of the calls explains all responses, so the history is not linearizable.
     Impossible(NoOrderExplanation),
-    /// The search reached its limit on steps or states without a result.
+    /// The question of linearizability remains open, because the search reached its limit on steps or on stored states.
     Open {
-        /// Largest number of calls that the search managed to put in a valid order, out of `required`.
+        /// Largest number of calls that the search managed to put in a valid order. A complete linearization needs the
+        /// number of calls given in `required`.
         ordered: usize,
         /// Number of calls that a complete linearization must contain.
         required: usize,
     },
-    /// The history has a call that the search does not support. Either the model does not know the call's error, or the
-    /// call's result depends on something that clients cannot see, such as a lease expiry.
+    /// The search cannot interpret one of the calls in the history. There are two possible reasons. The call failed
+    /// with an error that the model does not know, or the call's result depends on something that clients cannot see,
+    /// such as the expiry of a lease.
     Unreadable {
-        /// Number of the unsupported call.
+        /// Call number of the call that the search does not support.
         call: u64,
-        /// One-sentence description of the problem.
+        /// One sentence for the user that explains why the call is a problem for the search.
         sentence: String,
     },
 }
 
-/// Searches for an order of the calls that explains all responses. The history must already have passed validation.
+/// Searches for a linearization of `history`, which is an order of its calls that explains all responses. The caller
+/// must already have checked that the history is well formed.
 pub fn find_order(history: &History, budget: Budget) -> SearchOutcome {
     let mut calls = match calls::read(history) {
         Ok(calls) => calls,

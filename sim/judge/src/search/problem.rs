@@ -12,27 +12,32 @@ use super::state::SearchScope;
 use crate::record::{Op, Reply};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Constraints on the order of the calls, derived before any search.
+/// Constraints on the order of a history's calls. They are derived from the responses before the linearization search
+/// starts.
 #[derive(Debug)]
 pub(super) struct OrderConstraints<'c, 'h> {
     pub(super) calls: &'c [ObservedCall<'h>],
-    /// Calls that must be in the linearization, because they were answered or are known to have taken effect. Sorted by
-    /// send time.
+    /// Indices of the calls that the linearization must include, sorted by send time. A call must be included if it was
+    /// answered, or if it is otherwise known to have taken effect.
     required: Vec<usize>,
-    /// Calls of unknown outcome, which the linearization may include or leave out. Sorted by send time.
+    /// Indices of the calls of unknown outcome, sorted by send time. The linearization may include or omit each of
+    /// these calls.
     optional: Vec<usize>,
-    /// For each call, the index of the history event after which it may take effect.
+    /// For each call, the earliest point at which it can take effect, as the index of a history event. The call takes
+    /// effect after that event.
     sent: Vec<usize>,
-    /// For each call, the index of the history event before which it must take effect.
+    /// For each call, its deadline: the index of the history event before which the call must take effect.
     ended: Vec<usize>,
-    /// For each call, the key-value revision at which it executed and whether it created the next one, if that is
-    /// known.
+    /// For each call, the key-value revision at which the call executed, and whether the call created the next
+    /// revision. The element is `None` if this is not known.
     positions: Vec<Option<RevisionPosition>>,
     facts: KeyFacts<'h>,
-    /// For each call, whether it is known to have taken effect although its client got no response.
+    /// For each call, whether the call certainly took effect even though its client got no response. The responses to
+    /// other calls can prove this.
     certain: Vec<bool>,
-    /// For each serializable read that is part of the search, the calls that must precede it because its member had
-    /// already answered them.
+    /// The calls that must precede each serializable read in the linearization, keyed by the index of the read. They
+    /// are the calls that the read's member had answered before the read was sent. Only reads that have been added to
+    /// the search have an entry.
     predecessors: BTreeMap<usize, Vec<usize>>,
 }
 
@@ -41,32 +46,39 @@ pub(super) struct OrderConstraints<'c, 'h> {
 pub(super) struct OrderSearchInput<'g, 'c, 'h> {
     pub(super) constraints: &'g OrderConstraints<'c, 'h>,
     pub(super) scope: SearchScope<'g, 'h>,
-    /// Calls that must be in the linearization, sorted by the earliest time at which they can take effect.
+    /// Indices of the calls that the linearization must include. They are sorted by the earliest time at which each
+    /// call can take effect.
     pub(super) required: Vec<usize>,
-    /// Calls of unknown outcome, which the linearization may include or leave out. Sorted by send time.
+    /// Indices of the calls of unknown outcome, sorted by send time. The linearization may include or omit each of
+    /// these calls.
     pub(super) optional: Vec<usize>,
-    /// For each call of unknown outcome, the previous such call with the same token and operation, if any. The two are
-    /// interchangeable, so the search tries them in one order only.
+    /// For each call of unknown outcome, the index of the previous identical call, if there is one. Two calls of
+    /// unknown outcome are identical if they have the same token and the same operation. Swapping identical calls makes
+    /// no difference, so the search tries only the order in which they were sent.
     pub(super) previous_identical: Vec<Option<usize>>,
 }
 
-/// Auth changes whose clients got no response, but for which other responses prove whether they took effect.
+/// Conclusions about auth changes whose own responses are missing. The responses to other calls can prove that such a
+/// change took effect, or that it did not.
 #[derive(Debug, Default)]
 pub(super) struct InferredCallOutcomes {
-    /// Calls that must have taken effect, each with the index of the history event before which it did.
+    /// The calls that must have taken effect. Each entry maps the index of a call to its deadline, which is the index
+    /// of the history event by which the call took effect.
     pub(super) by: BTreeMap<usize, usize>,
-    /// Calls that cannot have taken effect.
+    /// Indices of the unanswered calls that cannot have taken effect.
     pub(super) never: BTreeSet<usize>,
-    /// Number of search steps that were spent to infer these outcomes.
+    /// Number of search steps that it took to work out which calls took effect.
     pub(super) steps: u64,
 }
 
-/// A conflict between responses that rules out every order of the calls, and is found without a search.
+/// A contradiction between responses that proves that the history is not linearizable. It is found by comparing the
+/// responses directly, without a search.
 #[derive(Clone, Debug)]
 pub(super) enum ResponseContradiction {
-    /// Two calls created the same revision.
+    /// The responses of two different calls both claim to have created the same key-value revision.
     SameRevision { first: usize, second: usize },
-    /// The revisions put `first` before `second`, but `second` returned before `first` was sent.
+    /// The revisions in the responses show that the call `first` took effect before the call `second`. That is
+    /// impossible, because `second` returned before `first` was sent.
     Backwards { first: usize, second: usize },
     /// A call returned a key-value pair that no call can have written.
     UnwrittenPair {
@@ -77,11 +89,13 @@ pub(super) enum ResponseContradiction {
 }
 
 impl<'c, 'h> OrderConstraints<'c, 'h> {
-    /// Derives the constraints on the order of `calls`. Answered calls for which `is_kept` returns true must be in the
-    /// linearization. Other calls may be included or left out, provided that they can have had an effect.
+    /// Derives the constraints on the order of `calls`.
+    ///
+    /// The linearization must include each answered call for whose index `is_kept` returns true. The linearization may
+    /// include or omit any other call that could have had an effect. All remaining calls are ignored.
     ///
     /// # Errors
-    /// Returns a contradiction if the responses rule out every order.
+    /// Returns a contradiction if the responses alone show that no linearization exists.
     pub(super) fn new(
         calls: &'c [ObservedCall<'h>],
         is_kept: impl Fn(usize) -> bool,
@@ -130,8 +144,10 @@ impl<'c, 'h> OrderConstraints<'c, 'h> {
         Ok(constraints)
     }
 
-    /// Finds the calls of unknown outcome that are the only possible writer of a key-value pair that a read returned,
-    /// and marks them as having taken effect.
+    /// Makes the linearization include each write that a read has observed, even though the write's own outcome is
+    /// unknown.
+    ///
+    /// A write counts as observed if a read returned a key-value pair that no other call can have written.
     fn require_observed_writes(&mut self) -> Result<(), ResponseContradiction> {
         let pinned = self.facts.infer_writers(self.calls, &self.optional);
         let pinned = pinned.map_err(|orphan| ResponseContradiction::UnwrittenPair {
@@ -152,7 +168,8 @@ impl<'c, 'h> OrderConstraints<'c, 'h> {
         Ok(())
     }
 
-    /// Returns the index of a call whose response contains `orphan`, a key-value pair that no call can have written.
+    /// Returns the index of a call that read `orphan`. `orphan` is a key-value pair that appeared in a response,
+    /// although no call can have written it.
     fn reader_of(&self, orphan: &PairWithoutWriter) -> usize {
         let shows = |id: &&usize| match self.calls[**id].result {
             CallResult::Done(reply) => reply
@@ -172,8 +189,10 @@ impl<'c, 'h> OrderConstraints<'c, 'h> {
         self.required.sort_unstable();
     }
 
-    /// Applies the inferred outcomes. Calls that must have taken effect become mandatory in the linearization, each
-    /// with its deadline. Calls that cannot have taken effect are dropped.
+    /// Updates the constraints with the outcomes that were inferred for unanswered calls.
+    ///
+    /// If a call must have taken effect, the linearization must now include it, before the inferred deadline. If a call
+    /// cannot have taken effect, the search no longer considers it.
     pub(super) fn apply_forced(&mut self, forced: &InferredCallOutcomes) {
         self.optional.retain(|id| !forced.never.contains(id));
         for (id, by) in &forced.by {
@@ -182,13 +201,15 @@ impl<'c, 'h> OrderConstraints<'c, 'h> {
         }
     }
 
-    /// Returns the index of the history event before which the call `id` must take effect.
+    /// Returns the deadline of the call `id`: the index of the history event before which the call must take effect.
     pub(super) fn ended(&self, id: usize) -> usize {
         self.ended[id]
     }
 
-    /// Narrows the time interval in which each call can take effect, using the fact that calls take effect in the order
-    /// of their key-value revisions.
+    /// Narrows the time interval in which each call can take effect.
+    ///
+    /// Calls take effect in the order of their key-value revisions. So a call cannot take effect before a call with a
+    /// lower revision was sent, nor after a call with a higher revision returned.
     fn narrow(&mut self) -> Result<(), ResponseContradiction> {
         let mut ranked: Vec<(i64, bool, usize)> = Vec::new();
         for (id, at) in self.positions.iter().enumerate() {
@@ -273,13 +294,17 @@ impl<'g, 'c, 'h> OrderSearchInput<'g, 'c, 'h> {
         problem
     }
 
-    /// Returns whether the call is known to have taken effect although its client got no response.
+    /// Returns whether the call `id` certainly took effect even though its client got no response. The responses to
+    /// other calls can prove this.
     pub(super) fn is_certain(&self, id: usize) -> bool {
         self.constraints.certain[id]
     }
 
-    /// Returns the search input for the calls that are not yet in the linearization (`placed`) and were sent before the
-    /// history event `until`. Calls that return after `until` may be left out of the order.
+    /// Returns the input for a smaller search, over the calls that remain to be linearized.
+    ///
+    /// `placed[id]` is true if the call `id` is already in the linearization, and such calls are excluded. `until` is
+    /// the index of a history event. Calls that were sent after that event are excluded too. Calls that were sent
+    /// before that event but return after it become optional: the linearization may omit them.
     pub(super) fn remainder(&self, placed: &[bool], until: usize) -> OrderSearchInput<'g, 'c, 'h> {
         let waiting = |ids: &[usize]| -> Vec<usize> {
             let ids = ids.iter().copied().filter(|id| !placed[*id]);
@@ -305,22 +330,24 @@ impl<'g, 'c, 'h> OrderSearchInput<'g, 'c, 'h> {
         self.required.contains(&id)
     }
 
-    /// Returns the call with this index.
+    /// Returns the call at index `id` in the list of all calls of the history.
     pub(super) fn call(&self, id: usize) -> &'g ObservedCall<'h> {
         &self.constraints.calls[id]
     }
 
-    /// Returns the index of the history event after which the call `id` may take effect.
+    /// Returns the earliest point at which the call `id` can take effect, as the index of a history event. The call
+    /// takes effect after that event.
     pub(super) fn sent(&self, id: usize) -> usize {
         self.constraints.sent[id]
     }
 
-    /// Returns the index of the history event before which the call `id` must take effect.
+    /// Returns the deadline of the call `id`: the index of the history event before which the call must take effect.
     pub(super) fn ended(&self, id: usize) -> usize {
         self.constraints.ended[id]
     }
 
-    /// Returns the calls that must precede a serializable read.
+    /// Returns the indices of the calls that must precede the serializable read `id` in the linearization. These are
+    /// the calls that the read's member had answered before the read was sent.
     pub(super) fn predecessors(&self, id: usize) -> &'g [usize] {
         self.constraints
             .predecessors
@@ -328,12 +355,14 @@ impl<'g, 'c, 'h> OrderSearchInput<'g, 'c, 'h> {
             .map_or(&[], Vec::as_slice)
     }
 
-    /// Returns the key-value revision at which the call executed and whether it created the next one, if that is known.
+    /// Returns the key-value revision at which the call `id` executed, and whether the call created the next revision.
+    /// Returns `None` if this is not known.
     pub(super) fn position(&self, id: usize) -> Option<RevisionPosition> {
         self.constraints.positions[id]
     }
 
-    /// Returns the facts that the responses reveal about keys.
+    /// Returns what the responses reveal about the keys: which values each key had, and at which revisions it was
+    /// written.
     pub(super) fn facts(&self) -> &'g KeyFacts<'h> {
         &self.constraints.facts
     }
@@ -351,7 +380,8 @@ impl<'g, 'c, 'h> OrderSearchInput<'g, 'c, 'h> {
     }
 }
 
-/// Returns whether a call of unknown outcome could affect any other call.
+/// Returns whether a call of unknown outcome could have affected the response of any other call. A read cannot, and
+/// neither can a login whose token is never used.
 fn can_matter(call: &ObservedCall<'_>) -> bool {
     match call.op {
         Op::Login { .. } => call.token_is_used,
@@ -359,7 +389,8 @@ fn can_matter(call: &ObservedCall<'_>) -> bool {
     }
 }
 
-/// Derives from a response the key-value revision at which the call executed, and whether it created the next one.
+/// Works out from the response `reply` at which key-value revision the call executed, and whether the call created the
+/// next revision. Returns `None` if the response does not show this.
 fn position_from_reply(op: &Op, reply: &Reply) -> Option<RevisionPosition> {
     // A login reads the state at two points, and the model does not define which of them its response header reflects.
     if matches!(op, Op::Login { .. }) || (!op.is_data() && reply.revision == 0) {
@@ -370,7 +401,7 @@ fn position_from_reply(op: &Op, reply: &Reply) -> Option<RevisionPosition> {
     Some(RevisionPosition { revision, writes })
 }
 
-/// Returns whether a key-value operation with this response changed any key.
+/// Returns whether the key-value operation `op` changed any key, judging by its response `reply`.
 fn changed(op: &Op, reply: &Reply) -> bool {
     match op {
         Op::Put { .. } => true,

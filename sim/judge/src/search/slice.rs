@@ -8,27 +8,35 @@ use crate::model::{KeyRange, Refusal};
 use crate::record::Op;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Filter that selects the calls of a history that concern one user or one role. A user's filter covers at most one
-/// key, and every role that any call tried to grant to the user.
+/// A slice of a history: the subset of its calls that concern one user or one role. This struct does not store the
+/// calls. It holds the criteria that select them.
+///
+/// The slice of a user checks that user's access to at most one key. It also tracks every role that any call tried to
+/// grant to the user.
 #[derive(Clone, Debug)]
 pub(super) struct UserOrRoleSlice<'h> {
     pub(super) user: &'h str,
-    /// The one key for which the user's permissions are checked. If it is `None`, only the user's tokens and admin
-    /// calls are checked.
+    /// The one key for which this slice of the history checks the user's permissions. If this is `None`, the slice
+    /// checks only the user's tokens and the user's administrative calls.
     pub(super) key: Option<&'h str>,
     roles: BTreeSet<&'h str>,
-    /// Whether this subset of calls concerns a single role and all its permissions, instead of a user.
+    /// Whether this slice of the history holds the calls that concern one role, including all of that role's
+    /// permissions. If false, the slice holds the calls that concern one user.
     is_role: bool,
 }
 
-/// Placeholder user name for a slice of the history that concerns a role instead of a user. No real user can have this
-/// name.
+/// The value of the `user` field in a slice of the history that concerns a role, and therefore has no user. No real
+/// user can have this name.
 const NO_USER: &str = "\0";
 
 impl<'h> UserOrRoleSlice<'h> {
-    /// Splits a history into slices, which are subsets of its calls. There is one slice for each role. Each caller,
-    /// including the anonymous one, has one slice for tokens and admin calls, and one for each key that the caller
-    /// accesses.
+    /// Returns all slices of a history. A slice is the subset of the calls that concern one role or one user. The
+    /// slices are:
+    /// - one for each role;
+    /// - one for each user, which covers the user's tokens and administrative calls;
+    /// - one for each combination of a user and a key that the user accesses.
+    ///
+    /// The anonymous caller counts as a user.
     pub(super) fn all(calls: &[ObservedCall<'h>]) -> Vec<UserOrRoleSlice<'h>> {
         let mut keys_by_user: BTreeMap<&str, BTreeSet<Option<&str>>> = BTreeMap::new();
         for call in calls {
@@ -69,13 +77,14 @@ impl<'h> UserOrRoleSlice<'h> {
         slices.collect()
     }
 
-    /// Returns the roles whose permissions this slice of the history tracks, in sorted order.
+    /// Returns the names of the roles that are relevant to this slice of the history, in sorted order. A search over
+    /// the slice tracks the permissions of these roles only.
     pub(super) fn roles(&self) -> impl Iterator<Item = &'h str> {
         self.roles.iter().copied()
     }
 
-    /// Returns whether the operation can change the auth state that this slice of the history tracks for its user or
-    /// role.
+    /// Returns whether `op` can change any auth state that is relevant to this slice. A slice holds only the calls that
+    /// concern one user or one role.
     pub(super) fn is_affected_by(&self, op: &Op) -> bool {
         match op {
             Op::AuthEnable {} | Op::AuthDisable {} => true,
@@ -99,8 +108,9 @@ impl<'h> UserOrRoleSlice<'h> {
         }
     }
 
-    /// Returns whether a permission on this key range matters to the user or role that this slice of the history
-    /// tracks.
+    /// Returns whether a permission on the given key range is relevant to this slice of the history. For the slice of a
+    /// role, every range is relevant. For the slice of a user, a range is relevant if it contains the one key that the
+    /// slice checks.
     fn covers_range(&self, key: &str, range_end: &str) -> bool {
         self.is_role
             || self
@@ -108,18 +118,19 @@ impl<'h> UserOrRoleSlice<'h> {
                 .is_some_and(|own| KeyRange::new(key, range_end).contains(own))
     }
 
-    /// Returns whether this slice of the history (one user or role) tracks all permissions that the operation needs.
+    /// Returns whether the permissions that `op` needs can be checked within this slice. A slice holds only the calls
+    /// that concern one user or one role, so it tracks only some permissions.
     pub(super) fn tracks_permissions(&self, op: &Op) -> bool {
         !op.is_data() || (self.key.is_some() && key_of(op) == self.key)
     }
 
-    /// Returns whether the operation is a login of the user whom this slice of the history tracks.
+    /// Returns whether `op` is a login of the user whose calls this slice of the history holds.
     pub(super) fn is_login(&self, op: &Op) -> bool {
         matches!(op, Op::Login { user, .. } if user == self.user)
     }
 
-    /// Returns whether this slice of the history (one user or role) tracks all state on which the operation's
-    /// preconditions depend.
+    /// Returns whether the preconditions of `op` can be checked within this slice. A slice holds only the calls that
+    /// concern one user or one role, so it may lack the state on which a precondition depends.
     pub(super) fn tracks_preconditions(&self, op: &Op) -> bool {
         match op {
             Op::AuthEnable {} => false, // Its preconditions concern the root user.
@@ -131,14 +142,15 @@ impl<'h> UserOrRoleSlice<'h> {
         }
     }
 
-    /// Returns whether the call is anonymous or made by the user whom this slice of the history tracks. Always false
-    /// for the slice of a role.
+    /// Returns whether this slice of the history has the state that is needed to authorise the caller of `call`. The
+    /// slice of a user has that state for the user's own calls and for anonymous calls. The slice of a role never has
+    /// it.
     pub(super) fn tracks_caller(&self, call: &ObservedCall<'_>) -> bool {
         !self.is_role && (call.token.is_none() || call.user == self.user)
     }
 
-    /// Returns whether the call belongs to this slice of the history (one user or role). `happened` means that the call
-    /// is known to have taken effect although its client got no response.
+    /// Returns whether `call` belongs to this slice, which holds the calls that concern one user or one role. Pass true
+    /// for `happened` if the call is known to have taken effect although its client got no response.
     pub(super) fn includes(&self, call: &ObservedCall<'_>, happened: bool) -> bool {
         match call.result {
             CallResult::NoEffect => false,
@@ -160,7 +172,8 @@ impl<'h> UserOrRoleSlice<'h> {
     }
 }
 
-/// Returns the key of a key-value operation, if its permission check depends on exactly one key.
+/// Returns the one key that the key-value operation `op` accesses. Returns `None` if `op` needs permission for more
+/// than one key, or is not a key-value operation.
 fn key_of(op: &Op) -> Option<&str> {
     match op {
         Op::Put { key, .. } => Some(key),

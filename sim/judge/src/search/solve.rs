@@ -10,26 +10,30 @@ use super::slice::UserOrRoleSlice;
 use super::state::SearchScope;
 use crate::linearizability::Budget;
 
-/// Step limit of the first long search of the whole history, before any restart.
+/// Step limit of the first full-length linearization search of the whole history. If that search reaches the limit, it
+/// is restarted with its candidate calls in a different order.
 const FIRST_ATTEMPT_STEPS: u64 = 2_000_000;
-/// Step limit of the shortest restarted search. Longer restarts get a power-of-two multiple of it.
+/// Smallest step limit that the linearization search gets when it is restarted. Some restarts get a higher limit, which
+/// is this number multiplied by a power of two.
 const RESTART_STEPS: u64 = 500_000;
 
-/// Step and state limits of the initial short search of the whole history.
+/// Limits on the steps and the stored states of the first linearization search, which is a quick attempt on the whole
+/// history.
 const QUICK_BUDGET: Budget = Budget {
     steps: 20_000,
     states: 10_000,
 };
 
-/// Step and state limits of the initial search of the calls of one user or role. If those calls have no valid order,
-/// the search usually shows it quickly.
+/// Limits on the steps and the stored states of the first search of each slice. A slice is the subset of the calls that
+/// concern one user or one role. The limits can be low, because a search usually finds out quickly if a slice is not
+/// linearizable.
 const SLICE_BUDGET: Budget = Budget {
     steps: 200_000,
     states: 100_000,
 };
 
-/// Result of the linearization search: a valid order of the calls, a proof that there is none, or neither because the
-/// step budget ran out.
+/// Result of the search for a linearization. There are three possibilities: the search found a linearization, it proved
+/// that none exists, or it ran out of steps before it could decide.
 #[derive(Debug)]
 pub(super) enum SolveResult<'h> {
     Order(Vec<usize>),
@@ -37,18 +41,20 @@ pub(super) enum SolveResult<'h> {
     OverBudget { ordered: usize, required: usize },
 }
 
-/// Proof that a history has no valid order.
+/// Proof that a history is not linearizable: no order of its calls explains all responses.
 #[derive(Clone, Debug)]
 pub(super) enum NoOrderProof<'h> {
-    /// One or two responses are impossible by themselves, so no search was needed.
+    /// One response is impossible, or two responses contradict each other. This was found directly, without a search.
     Contradiction(ResponseContradiction),
-    /// The calls that concern this one user or role have no valid order, so the whole history has none.
+    /// The calls that concern one user or role are not linearizable on their own, so the whole history is not
+    /// linearizable either. The field selects those calls.
     Slice(UserOrRoleSlice<'h>),
-    /// An exhaustive search of the whole history found no order.
+    /// A search over the whole history tried every possible order of the calls, and none was valid.
     Whole,
 }
 
-/// Searches for an order of the calls. The outcome of a call for which `is_kept` is false is treated as unknown.
+/// Searches for a linearization of `calls`. `is_kept` receives the index of a call, and returns whether the call's
+/// response is to be checked. If it returns false, the call's outcome is treated as unknown.
 pub(super) fn solve<'h>(
     calls: &[ObservedCall<'h>],
     is_kept: impl Fn(usize) -> bool,
@@ -69,8 +75,11 @@ pub(super) fn solve<'h>(
     }
 }
 
-/// Searches for a valid order of the calls, with the help of smaller searches over the calls of each user and role. The
-/// smaller searches find contradictions, infer which unanswered calls took effect, and prune the main search.
+/// Searches for a linearization of the calls, with the help of slices. A slice is the subset of the calls that concern
+/// one user or one role, so it is much quicker to search.
+///
+/// Searching the slices helps in three ways. It finds violations early, it shows which unanswered calls must have taken
+/// effect, and it reveals dead ends in the main search.
 pub(super) fn solve_with_slices<'h>(
     calls: &[ObservedCall<'h>],
     mut constraints: OrderConstraints<'_, 'h>,
@@ -93,11 +102,11 @@ pub(super) fn solve_with_slices<'h>(
     search_with_restarts(&whole, &parts, budget)
 }
 
-/// Runs the linearization search repeatedly with a step limit. Each restart tries the candidate calls in a different
-/// order.
+/// Runs the linearization search with a step limit, and restarts it whenever it reaches the limit. Each restart tries
+/// the candidate calls in a different order.
 ///
-/// One bad early choice can cost a single search more than many restarts cost together. The result of any restart that
-/// finishes is conclusive.
+/// Restarting helps because a search that makes a bad choice early can take more steps than many restarted searches
+/// take together. As soon as one search finishes within its limit, its result is final.
 fn search_with_restarts<'h>(
     whole: &OrderSearchInput<'_, '_, 'h>,
     parts: &[OrderSearchInput<'_, '_, 'h>],

@@ -9,12 +9,14 @@ use crate::reply_comparison::replies_match;
 use imbl::OrdMap;
 use std::sync::Arc;
 
-/// The calls that a search covers: the whole history, or only those that concern one user or role.
+/// Selects the calls that a linearization search checks: either all calls of the history, or only the calls that
+/// concern one user or one role.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum SearchScope<'s, 'h> {
-    /// Every response is checked in full, including its revisions.
+    /// The search covers the whole history. It checks every response in full, including the revisions in the response.
     Whole,
-    /// Only the auth decisions that concern this one user or role are checked.
+    /// The search covers only the calls that concern one user or role, which the field selects. It checks only the auth
+    /// decisions on those calls.
     Slice(&'s UserOrRoleSlice<'h>),
 }
 
@@ -27,8 +29,11 @@ impl SearchScope<'_, '_> {
     }
 }
 
-/// A token's user, with that user's credential epoch and the auth revision when the login took effect. The token is
-/// valid until the epoch changes, which a user deletion, a password change or AuthDisable causes.
+/// The auth state at the moment when a login issued a token. It holds the token's user, that user's epoch, and the auth
+/// revision.
+///
+/// A user's epoch is a number that changes when the user is deleted, when the user's password changes, and when auth is
+/// disabled. The token stays valid until the epoch changes.
 #[derive(Clone, Debug)]
 struct TokenLoginState {
     user: Arc<str>,
@@ -59,8 +64,10 @@ pub(super) enum CallStepResult {
 }
 
 impl SearchState {
-    /// Returns a hash of the state, for memoisation. Two states with the same hash accept the same sequences of the
-    /// calls that `scope` covers.
+    /// Returns a hash of the state, by which the search recognises states that it has already visited.
+    ///
+    /// If two states have the same hash, they are equivalent for the calls that `scope` covers: any sequence of those
+    /// calls is valid in both states or in neither.
     pub(super) fn fingerprint(&self, scope: SearchScope<'_, '_>) -> u128 {
         match scope {
             SearchScope::Whole => {
@@ -71,8 +78,11 @@ impl SearchState {
         }
     }
 
-    /// Hashes which tokens are valid, and whether auth has been disabled since each was issued. The auth revisions at
-    /// which this happened are left out, because an invalid token never becomes valid again.
+    /// Returns a hash of two facts about each token: whether the token is valid, and whether auth has been disabled
+    /// since the token was issued.
+    ///
+    /// The hash does not include the auth revision at which a token became invalid. That revision makes no difference,
+    /// because an invalid token never becomes valid again.
     fn fingerprint_of_tokens(&self) -> u128 {
         let accounts = self.model.accounts();
         let mut hasher = FingerprintHasher::of("tokens");
@@ -85,8 +95,10 @@ impl SearchState {
         hasher.finish()
     }
 
-    /// Hashes the part of the state that matters to one user or role. It includes which tokens are valid but not the
-    /// auth revision, so states that differ only in the number of auth changes have the same hash.
+    /// Returns a hash of the part of the state that is relevant to the one user or role that `slice` selects.
+    ///
+    /// The hash covers which tokens are valid, but it does not cover the auth revision. Two states therefore have the
+    /// same hash if they differ only in the number of auth changes that led to them.
     fn fingerprint_of_slice(&self, slice: &UserOrRoleSlice<'_>) -> u128 {
         let accounts = self.model.accounts();
         let mut hasher = FingerprintHasher::of("part");
@@ -121,8 +133,8 @@ impl SearchState {
         hasher.finish()
     }
 
-    /// Executes a call as the next one in the linearization, treating its outcome as unknown. Its response, if any, is
-    /// not checked.
+    /// Executes `call` on this state, as the next call in the linearization. The call's outcome is treated as unknown:
+    /// even if the call has a response, that response is not checked.
     pub(super) fn step_unknown(
         &self,
         call: &ObservedCall<'_>,
@@ -211,8 +223,11 @@ impl SearchState {
         }
     }
 
-    /// Checks the call's own preconditions, assuming that the caller is authorised. Returns `None` if the search is
-    /// limited to one user or role and does not track the state that they depend on.
+    /// Checks the preconditions of the call, for example that the user whom it deletes exists. The caller is assumed to
+    /// be authorised.
+    ///
+    /// Returns `None` if the preconditions cannot be checked. This happens if `scope` limits the search to one user or
+    /// role, and the preconditions depend on other state.
     fn check_preconditions(
         &self,
         call: &ObservedCall<'_>,
@@ -227,8 +242,8 @@ impl SearchState {
         }
     }
 
-    /// Returns whether the call should succeed in this state, or the error that it should get. Checks that depend on
-    /// state outside `scope` are skipped.
+    /// Returns `Ok` if the call should succeed in this state. Otherwise returns the error that the call should get. If
+    /// `scope` limits the search to one user or role, checks that need any other state are skipped.
     pub(super) fn expected_decision(
         &self,
         call: &ObservedCall<'_>,
@@ -250,8 +265,8 @@ impl SearchState {
         self.check_preconditions(call, scope).unwrap_or(Ok(()))
     }
 
-    /// Returns whether the call is authorised and its preconditions hold. Checks that depend on state outside `scope`
-    /// are skipped.
+    /// Returns whether the caller is authorised to make the call, and the call's preconditions hold. If `scope` limits
+    /// the search to one user or role, checks that need any other state are skipped.
     fn accepts(&self, call: &ObservedCall<'_>, scope: SearchScope<'_, '_>) -> bool {
         let is_authorised = match scope {
             SearchScope::Slice(slice) if !slice.tracks_caller(call) => true,
@@ -263,7 +278,8 @@ impl SearchState {
                 .is_none_or(|result| result.is_ok())
     }
 
-    /// Checks the caller's token and permissions. Permissions that `scope` does not track are assumed to be granted.
+    /// Checks the caller's token and permissions. A search that is limited to one user or role does not know all
+    /// permissions. If `scope` does not track a permission that the call needs, the caller is assumed to have it.
     fn authorise(
         &self,
         call: &ObservedCall<'_>,
@@ -286,8 +302,8 @@ impl SearchState {
         }
     }
 
-    /// Returns whether the call's token is valid: since its login, the user has not been deleted, the password has not
-    /// changed and auth has not been disabled.
+    /// Returns whether the call's token is valid. A token is valid unless one of three things has happened since the
+    /// login that issued it: its user was deleted, the user's password was changed, or auth was disabled.
     fn has_valid_token(&self, call: &ObservedCall<'_>) -> bool {
         let binding = call.token.and_then(|login| self.tokens.get(&login));
         binding.is_some_and(|binding| self.model.accounts().epoch(call.user) == Some(binding.epoch))

@@ -7,32 +7,34 @@ use crate::model::Refusal;
 use crate::record::{History, Outcome, What};
 use crate::verdict::{Verdict, VerdictKind};
 
-/// Step and state limits of the linearization search when it is the only check. They allow some tens of seconds and a
-/// few hundred megabytes.
+/// Limits on the steps and the stored states of the linearization search, for a history that no other check covers. A
+/// search that reaches these limits takes some tens of seconds and a few hundred megabytes of memory.
 const FULL_BUDGET: Budget = Budget {
     steps: 30_000_000,
     states: 2_000_000,
 };
 
-/// Step and state limits of the linearization search when it only cross-checks an existing verdict. They allow less
-/// than a second.
+/// Limits on the steps and the stored states of the linearization search, when the search only double-checks an
+/// existing verdict. With these limits the search takes less than a second.
 const CROSS_CHECK_BUDGET: Budget = Budget {
     steps: 300_000,
     states: 200_000,
 };
 
-/// Size limit, in calls, up to which a history with a violation is cross-checked by the linearization search.
+/// Maximum number of calls in a history for which the linearization search double-checks a reported violation. The
+/// search is skipped for longer histories.
 const VIOLATION_CALLS_MAX: usize = 3_000;
 
-/// Size limit, in calls, up to which a history without a violation may be cross-checked by the linearization search.
+/// Maximum number of calls in a history for which the linearization search double-checks an `Ok` verdict. The search is
+/// skipped for longer histories.
 const PASSED_CALLS_MAX: usize = 400;
 
-/// Sampling interval for histories without a violation: the linearization search cross-checks one in this many seeds.
-/// This gives thousands of cross-checks per night of fuzzing at negligible cost.
+/// One in this many histories without a violation is checked a second time, by the linearization search. The histories
+/// are selected by their seed. This rate gives thousands of second checks in a night of fuzzing, at negligible cost.
 const PASSED_SAMPLE_INTERVAL: u64 = 64;
 
-/// Returns whether the history has no events in which a member proposed, applied or served a call. Only the
-/// linearization search can check such a history.
+/// Returns whether the history holds only what the clients observed. That is the case if it has no event in which a
+/// member proposed, applied or served a call. Such a history can be checked only by the linearization search.
 pub(crate) fn is_client_only(history: &History) -> bool {
     !history.events.iter().any(|event| {
         matches!(
@@ -42,7 +44,7 @@ pub(crate) fn is_client_only(history: &History) -> bool {
     })
 }
 
-/// Checks a history using only the clients' observations.
+/// Checks a history using only the clients' requests and responses. Events that the members recorded are not used.
 pub(crate) fn check_client_only(history: &History) -> Verdict {
     if let Some(verdict) = find_old_revision_rejection(history) {
         return verdict;
@@ -61,8 +63,8 @@ pub(crate) fn check_client_only(history: &History) -> Verdict {
     }
 }
 
-/// Reports a call that was rejected for an old auth revision. With simple tokens this is always wrong, so no search is
-/// needed.
+/// Returns a violation if any call was rejected with etcd's error "revision of auth store is old". That error is always
+/// wrong when the cluster uses simple tokens, so no linearization search is needed.
 fn find_old_revision_rejection(history: &History) -> Option<Verdict> {
     let mut events = history.events.iter();
     if events.any(|event| matches!(event.what, What::Signed(_))) {
@@ -83,8 +85,9 @@ fn find_old_revision_rejection(history: &History) -> Option<Verdict> {
     Some(Verdict::violation("P18", sentence, vec![first]))
 }
 
-/// Cross-checks a verdict that was derived from the members' events, by searching for a linearization of the clients'
-/// calls alone. Returns the verdict with the search's findings added.
+/// Double-checks a verdict that the checker derived from the events that the members recorded. The second check ignores
+/// those events, and searches for a linearization of the clients' calls. Returns the verdict, extended with the
+/// findings of that search.
 pub(crate) fn cross_check(history: &History, verdict: Verdict) -> Verdict {
     let calls = || {
         let sent = |what: &What| matches!(what, What::Invoke { .. });
@@ -146,7 +149,8 @@ fn annotate_violation(history: &History, mut verdict: Verdict) -> Verdict {
     verdict
 }
 
-/// Returns the history up to the last response to any of `calls`.
+/// Returns a copy of `history` that ends with the last response to any of the given `calls`. All later events are left
+/// out.
 fn until_answered(history: &History, calls: &[u64]) -> History {
     let is_answer = |what: &What| matches!(what, What::Return { call, .. } if calls.contains(call));
     let last = history
@@ -160,8 +164,9 @@ fn until_answered(history: &History, calls: &[u64]) -> History {
     }
 }
 
-/// Cross-checks an `Ok` verdict that was derived from the members' events. If the search finds no linearization of the
-/// clients' calls, the two checks disagree and the verdict becomes `Undecided`.
+/// Double-checks an `Ok` verdict that the checker derived from the events that the members recorded. The second check
+/// searches for a linearization of the clients' calls. If it proves that there is none, the two checks disagree, and
+/// the returned verdict is `Undecided`.
 fn confirm_pass(history: &History, verdict: Verdict) -> Verdict {
     match find_order(history, CROSS_CHECK_BUDGET) {
         SearchOutcome::Impossible(counterexample) => {

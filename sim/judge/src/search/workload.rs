@@ -14,14 +14,15 @@ pub use crate::deprecated::search_workload_aliases::*;
 /// Parameters of a generated history.
 #[derive(Clone, Copy, Debug)]
 pub struct WorkloadParams {
-    /// Number of concurrent clients. Every fourth client, starting with the first, is an administrator.
+    /// Number of concurrent clients. Every fourth client is an administrator: the first, the fifth, the ninth and so
+    /// on.
     pub clients: u64,
     /// Total number of calls, excluding the setup.
     pub calls: u64,
     /// Percentage of responses that are lost.
     pub unknown_percent: u64,
-    /// Whether to include one violation: a put in the second half of the history that succeeds but should have been
-    /// rejected.
+    /// Whether the generated history should contain one violation. The violation is a put in the second half of the
+    /// history that succeeds, although it should have been rejected.
     pub wrong: bool,
 }
 
@@ -30,8 +31,8 @@ pub fn generate(seed: u64, params: WorkloadParams) -> History {
     generate_with_order(seed, params).0
 }
 
-/// Generates the history for a seed, and also returns the order in which the fake cluster executed the calls. The order
-/// contains all answered calls, and the calls that took effect although their response was lost.
+/// Generates the history for `seed`. Also returns the call numbers in the order in which the fake cluster executed the
+/// calls. That list contains every answered call, and every call that took effect although its response was lost.
 pub fn generate_with_order(seed: u64, params: WorkloadParams) -> (History, Vec<u64>) {
     let mut options =
         GeneratorOptions::client_only(params.clients, params.calls, params.unknown_percent);

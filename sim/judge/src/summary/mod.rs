@@ -9,23 +9,27 @@ use crate::words::{describe_op, seconds};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-/// Maximum number of calls that a verdict's summary describes on a line each. Further calls are listed by number only.
+/// Maximum number of calls that get their own line of description in the summary of a verdict. Any further calls are
+/// listed only by their numbers.
 const CALL_LINES_MAX: usize = 12;
 
 /// A verdict, split into a headline and labelled details. `Display` prints the details indented below the headline.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Summary {
-    /// First line, such as `violation P7: n3 rejected alice's valid token`.
+    /// First line of the summary, such as `violation P7: n3 rejected alice's valid token`.
     pub headline: String,
-    /// Detail lines as `(label, text)`. The labels are `property`, `expected`, `observed`, and then `call N` for each
-    /// call involved. The list is empty unless a known property was violated. If it is empty, the headline holds the
-    /// whole verdict.
+    /// The lines below the headline, as `(label, text)` pairs. The first labels are `property`, `expected` and
+    /// `observed`. One line with the label `call N` follows for each call that is involved.
+    ///
+    /// The list is empty unless a known property was violated. In that empty case, the headline holds the whole
+    /// verdict.
     pub details: Vec<(String, String)>,
 }
 
 impl Summary {
-    /// Summarises `verdict`, looking up the calls that it names in `history`.
+    /// Builds the summary of `verdict`. The verdict names calls by number, and `history` provides the details of those
+    /// calls.
     pub fn new(verdict: &Verdict, history: &History) -> Summary {
         let has_failed = matches!(verdict.kind, VerdictKind::Violation | VerdictKind::Stuck);
         let property = verdict.property.as_deref().and_then(properties::property);
@@ -76,7 +80,8 @@ impl fmt::Display for Summary {
     }
 }
 
-/// Splits a message of the form `n3 rejected alice's valid token: call 17 …` into its headline and the rest.
+/// Splits a violation message into a headline and the remaining text. For example, `n3 rejected alice's valid token:
+/// call 17 …` is split at the colon. Returns `None` if the message does not have this form.
 fn split_headline(sentence: &str) -> Option<(&str, &str)> {
     let (headline, _) = sentence.split_once(": call ")?;
     let after_n = headline.strip_prefix('n')?;
@@ -85,10 +90,10 @@ fn split_headline(sentence: &str) -> Option<(&str, &str)> {
         .then(|| (headline, &sentence[headline.len() + 2..]))
 }
 
-/// Request and outcome of one call.
+/// The request and the outcome of one call, which the summary of a verdict shows on one line.
 struct CallSummaryLine<'h> {
-    /// Description of the request, such as `alice put k on n3 at 1.478 s`. It is exactly the text that the checker's
-    /// messages put in parentheses after a call number.
+    /// Description of the request, such as `alice put k on n3 at 1.478 s`. The checker's messages contain exactly the
+    /// same text, in parentheses after the call's number.
     request: String,
     response: Option<(u64, &'h Outcome)>,
 }
@@ -126,9 +131,11 @@ fn calls_of(history: &History) -> BTreeMap<u64, CallSummaryLine<'_>> {
 }
 
 impl CallSummaryLine<'_> {
-    /// Shortens each `call 17 (alice put k on n3 at 1.478 s…)` in `sentence` to `call 17`, and returns whether any was
-    /// found. The whole description is matched, not just up to the next `)`, because a key or name in it may contain
-    /// parentheses.
+    /// Removes the description of this call from `sentence`, wherever it occurs. For example, `call 17 (alice put k on
+    /// n3 at 1.478 s…)` becomes `call 17`. Returns whether anything was removed.
+    ///
+    /// A key or a name in the description may itself contain parentheses. This method therefore matches the full text
+    /// of the request before it looks for the closing parenthesis.
     fn remove_description(&self, number: u64, sentence: &mut String) -> bool {
         let name = format!("call {number}");
         let opening = format!("{name} ({}", self.request);
@@ -161,7 +168,7 @@ mod tests {
     use super::*;
     use crate::record::{Event, Header, Op};
 
-    /// Returns a history of `count` unanswered puts of `key`, one each millisecond.
+    /// Returns a history with `count` puts of `key`. One put is sent each millisecond, and none is answered.
     fn puts(key: &str, count: u64) -> History {
         let invoke = |call| Event {
             at_us: call * 1000,

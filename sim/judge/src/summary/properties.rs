@@ -1,19 +1,21 @@
 //! Names and one-line rules of the properties that verdicts refer to. `scenarios/README.md` has the full definitions.
 
-/// Id, name, headline and rule of one correctness property, for display in a verdict.
+/// Texts that describe one correctness property in a verdict. They are the property's id, its name, a headline for a
+/// violation, and the rule that the property states.
 pub(super) struct PropertyDescription {
-    /// Identifier in [`Verdict::property`](crate::verdict::Verdict::property), such as `P7`.
+    /// Identifier of the property, such as `P7`. A verdict holds this identifier in
+    /// [`Verdict::property`](crate::verdict::Verdict::property).
     pub(super) id: &'static str,
-    /// Short name, such as `valid tokens`.
+    /// Short name of the property for display, for example "valid tokens".
     pub(super) name: &'static str,
-    /// Default headline for a violation of this property, used if the violation's message does not start with a
-    /// headline.
+    /// Headline that the summary shows for a violation of this property. It is used only if the violation's own message
+    /// does not provide a headline.
     pub(super) headline: &'static str,
-    /// Behaviour that the property requires.
+    /// One-line statement of the behaviour that the property requires.
     pub(super) rule: &'static str,
 }
 
-/// Returns the property with the identifier `id`.
+/// Returns the description of the correctness property whose identifier is `id`, such as `P7`.
 pub(super) fn property(id: &str) -> Option<&'static PropertyDescription> {
     PROPERTIES.iter().find(|property| property.id == id)
 }

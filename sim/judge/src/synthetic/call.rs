@@ -11,14 +11,18 @@ use crate::words::op_name;
 pub(super) enum CallProcessingStage {
     /// The member has not processed the call yet.
     Sent,
-    /// A read waits for its member to apply `index`.
+    /// The call is a read. It is waiting until its member has applied the log up to `index`.
     Reading { index: u64 },
-    /// The member has accepted the caller's token or password. For a write, `stamp` is the auth revision at which its
-    /// token was looked up. For a login, it is the user's credential epoch, which changes with each password change.
+    /// The member has accepted the caller's token or password.
+    ///
+    /// `stamp` records the auth state in which that check was made. For a write, it is the auth revision at which the
+    /// member looked up the token. For a login, it is the user's epoch, a number that changes whenever the user's
+    /// password changes.
     Authenticated { stamp: u64 },
-    /// The call is proposed and not yet committed.
+    /// The member has proposed the call to raft, but the call's log entry is not committed yet.
     Proposed { stamp: u64, request_id: u64 },
-    /// The call is in the log at `index`, and waits for its member to apply it.
+    /// The call's entry is committed at the log index `index`. The call is waiting until its member has applied that
+    /// entry.
     Committed { index: u64 },
     /// The response is ready.
     Answered,
@@ -28,9 +32,11 @@ pub(super) enum CallProcessingStage {
 pub(super) struct FakeCall {
     pub(super) number: u64,
     pub(super) member: u64,
-    /// Call number of the login that issued the token which this call presents, if any.
+    /// The token that this call presents, if any. The token is identified by the call number of the login that issued
+    /// it.
     pub(super) token: Option<u64>,
-    /// Whether the member dropped the token because auth was disabled.
+    /// Whether the member ignored the call's token because auth was disabled at the time. The call then continues as an
+    /// anonymous call.
     pub(super) is_token_ignored: bool,
     pub(super) op: Op,
     pub(super) stage: CallProcessingStage,
@@ -95,7 +101,8 @@ impl FakeCall {
         }
     }
 
-    /// Checks a login's password. The member first has to catch up with the log, which models the ReadIndex wait.
+    /// Checks the password of a login call. Before the check, the member must apply all committed log entries. This
+    /// models the ReadIndex wait of a real member.
     fn check_password(&mut self, cluster: &mut FakeCluster<'_>) -> CallProcessingStage {
         let Op::Login { user, password } = &self.op else {
             unreachable!("only a login has a password to check");
@@ -117,7 +124,8 @@ impl FakeCall {
         CallProcessingStage::Answered
     }
 
-    /// Looks up a write's token in the member's own state, which is stale if the member is paused.
+    /// Checks the token of a write call. The member looks the token up in its own copy of the state, which is stale if
+    /// the member is paused.
     fn look_up_token(&mut self, cluster: &mut FakeCluster<'_>) -> CallProcessingStage {
         let is_current = cluster.catch_up(self.member, cluster.index);
         let (_, state) = cluster.applied_state(self.member);
@@ -138,8 +146,10 @@ impl FakeCall {
         CallProcessingStage::Answered
     }
 
-    /// Executes a proposed call on the model and appends it to the log. A login is restarted instead if, since its
-    /// password check, auth was disabled, the user was deleted or the password was changed.
+    /// Commits a proposed call: executes it on the model and appends it to the log. Returns the call's next stage.
+    ///
+    /// A login starts again from its first stage if its password check is out of date. That is the case if, since the
+    /// check, auth was disabled, the user was deleted, or the user's password was changed.
     fn commit(
         &mut self,
         stamp: u64,
@@ -181,8 +191,8 @@ impl FakeCall {
         CallProcessingStage::Committed { index }
     }
 
-    /// Whether this call is the put that the fake cluster accepts even if its token or permission check fails, to
-    /// inject a violation into the history.
+    /// Returns whether the fake cluster accepts this call even if the call's token or permission check fails. This is
+    /// true only for the put with which the generator deliberately adds a violation to the history.
     fn skips_auth_check(&self, cluster: &FakeCluster<'_>) -> bool {
         cluster.accepts_next_put && !self.is_lost && matches!(self.op, Op::Put { .. })
     }

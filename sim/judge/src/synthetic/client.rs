@@ -7,15 +7,15 @@ use crate::random::Rng;
 use crate::record::{Op, Reply};
 use crate::text::Text;
 
-/// Number of most recently issued tokens from which clients choose when they share tokens. Older tokens are unlikely to
-/// be valid.
+/// Number of recent tokens that clients share. A client that uses a shared token picks one of this many most recently
+/// issued tokens, because older tokens are unlikely to be valid.
 const RECENT_TOKENS: usize = 6;
 
 struct FakeClient {
     /// Index of the client's user in the workload's list of users, or `None` for root.
     user: Option<usize>,
     password: Text,
-    /// Call number of the login whose token the client holds.
+    /// The token that the client holds, if any. It is identified by the call number of the login that issued it.
     token: Option<u64>,
 }
 
@@ -30,7 +30,8 @@ pub(super) struct FakeClients<'a> {
 }
 
 impl<'a> FakeClients<'a> {
-    /// Creates the collection without any clients. `start` adds them once the setup operations have run.
+    /// Creates an empty set of clients. The method `start` adds the clients later, after the setup operations have been
+    /// executed.
     pub(super) fn new(options: &'a GeneratorOptions) -> FakeClients<'a> {
         FakeClients {
             options,
@@ -49,7 +50,7 @@ impl<'a> FakeClients<'a> {
         ops
     }
 
-    /// Creates the clients, and returns their number.
+    /// Creates the clients, and returns how many there are.
     pub(super) fn start(&mut self, rng: &mut Rng) -> usize {
         let workload = &self.options.workload;
         for _ in 0..self.options.clients {
@@ -72,7 +73,7 @@ impl<'a> FakeClients<'a> {
         self.clients.len()
     }
 
-    /// Returns the token and the operation of a client's next call.
+    /// Chooses the next call of `client`. Returns the token that the call presents, if any, and the call's operation.
     pub(super) fn next_call(
         &mut self,
         client: usize,
@@ -136,13 +137,15 @@ impl<'a> FakeClients<'a> {
         login(user, client.password.clone())
     }
 
-    /// Returns the call number of a recent successful login, if there is one.
+    /// Picks one of the most recently issued tokens at random, and returns the call number of the login that issued it.
+    /// Returns `None` if no login has succeeded yet.
     pub(super) fn recent_token(&self, rng: &mut Rng) -> Option<u64> {
         let recent = &self.logins[self.logins.len().saturating_sub(RECENT_TOKENS)..];
         (!recent.is_empty()).then(|| choose(rng, recent))
     }
 
-    /// Updates a client's token from the response to its call.
+    /// Updates the token that `client` holds, given the response to one of its calls. A successful login gives the
+    /// client a new token. An invalid-token error makes the client discard its token.
     pub(super) fn receive(
         &mut self,
         client: usize,

@@ -21,25 +21,30 @@ pub(super) struct FakeCluster<'a> {
     pub(super) model: ReferenceModel,
     /// Index of the last log entry.
     pub(super) index: u64,
-    /// Injected bug: whether the cluster accepts the next put that it should reject. Puts whose response is lost are
-    /// not affected.
+    /// Whether the fake cluster will wrongly accept the next put that it should reject. This deliberately adds a
+    /// violation to the history. A put whose response is lost is never chosen for this.
     pub(super) accepts_next_put: bool,
-    /// Suffix of the log that some member may still need, with the state after each entry.
+    /// The most recent log entries, starting with the oldest entry that a member may still need. Each entry is paired
+    /// with the model's state after that entry.
     log: VecDeque<(Applied, ReferenceModel)>,
-    /// Last index that each member has applied.
+    /// The applied index of each member, keyed by member number.
     applied: BTreeMap<u64, u64>,
     /// Paused members, which apply no new log entries.
     paused: BTreeSet<u64>,
-    /// Last request id of each member.
+    /// The request id that each member used most recently, keyed by member number.
     request_ids: BTreeMap<u64, u64>,
-    /// Time of each token's last refresh in microseconds, keyed by the call number of its login. This is the time at
-    /// which a member first applied the refresh. A token is missing if that time is unknown.
+    /// The time at which each token was last refreshed, in microseconds. The map's key is the call number of the login
+    /// that issued the token.
+    ///
+    /// A refresh counts from the moment when the first member applied its log entry. A token has no entry in the map if
+    /// that moment is unknown.
     refreshed_us: BTreeMap<u64, u64>,
     digest: u64,
 }
 
 impl<'a> FakeCluster<'a> {
-    /// Starts three members with no data. Each applies the empty log entry that a new raft leader appends.
+    /// Starts a fake cluster of three members with no data. Each member then applies the first log entry, which is the
+    /// empty entry that a new raft leader appends.
     pub(super) fn start(options: &'a GeneratorOptions, mut rng: Rng) -> FakeCluster<'a> {
         let mut cluster = FakeCluster {
             options,
@@ -71,7 +76,8 @@ impl<'a> FakeCluster<'a> {
         cluster
     }
 
-    /// Lets all members catch up, and records their final states.
+    /// Ends the run. Makes every member apply the whole log, records each member's final state, and returns the
+    /// recorder.
     pub(super) fn stop(mut self) -> SyntheticHistoryRecorder {
         if !self.options.leaves_calls_open {
             self.recorder.push(What::Healed);
@@ -95,8 +101,10 @@ impl<'a> FakeCluster<'a> {
         *last
     }
 
-    /// Builds the record of the next log entry, with an empty user. The entry must already have been executed on
-    /// `model`, because the record holds the revisions after it.
+    /// Builds the `Applied` record for the next log entry. The record's `user` field is left empty.
+    ///
+    /// The caller must first execute the entry on `self.model`, because the record copies the auth revision and the
+    /// key-value revision from that model.
     pub(super) fn entry(&self, request_id: u64, kind: &str, decision: &str) -> Applied {
         let index = self.index + 1;
         Applied {
@@ -118,8 +126,8 @@ impl<'a> FakeCluster<'a> {
         }
     }
 
-    /// Commits a log entry. Members that now lag by more than `lag_max` entries catch up, and entries that no member
-    /// needs any more are dropped.
+    /// Appends `entry` to the log and commits it. Each member that now lags by more than `lag_max` entries applies the
+    /// excess entries. Old entries that no member needs any more are then removed from the log.
     pub(super) fn append(&mut self, entry: Applied) {
         (self.index, self.digest) = (entry.index, entry.digest);
         self.log.push_back((entry, self.model.clone()));
@@ -143,7 +151,8 @@ impl<'a> FakeCluster<'a> {
         (index, &self.log_at(index).1)
     }
 
-    /// Makes a member apply all entries up to `index`, unless it is paused. Returns whether it has applied them.
+    /// Makes `member` apply all log entries up to `index`. A paused member applies nothing. Returns whether the
+    /// member's applied index is now at least `index`.
     pub(super) fn catch_up(&mut self, member: u64, index: u64) -> bool {
         if !self.paused.contains(&member) {
             self.apply_until(member, index);
@@ -169,7 +178,7 @@ impl<'a> FakeCluster<'a> {
         }
     }
 
-    /// Resumes all members and lets them catch up.
+    /// Resumes all paused members, and makes every member apply the whole log.
     pub(super) fn resume_all(&mut self) {
         self.paused.clear();
         for member in 1..=MEMBERS {
@@ -177,8 +186,8 @@ impl<'a> FakeCluster<'a> {
         }
     }
 
-    /// Restarts a member. Its applied index may fall back by a few entries, as after a crash. It then applies the rest
-    /// of the log.
+    /// Restarts a member. As after a crash, the member may lose the last few entries that it had applied. The member
+    /// then applies all entries from that point to the end of the log.
     pub(super) fn restart(&mut self, member: u64) {
         let reapplied = self.rng.between(0, REAPPLIED_MAX);
         let index = self.applied[&member].saturating_sub(reapplied);
@@ -187,8 +196,11 @@ impl<'a> FakeCluster<'a> {
         self.apply_until(member, self.index);
     }
 
-    /// Commits a log entry that refreshes or expires the token of `login`, chosen at random. An expiry entry is either
-    /// valid, because the token's lifetime is over, or has no effect, because it carries an outdated refresh count.
+    /// Commits a log entry for the token that the call `login` issued. A random choice decides whether it is a refresh
+    /// entry or an expiry entry.
+    ///
+    /// An expiry entry never expires the token too early. Either the token's lifetime is really over, or the entry
+    /// carries an outdated refresh count and therefore has no effect.
     pub(super) fn commit_token_entry(&mut self, login: u64) {
         let token = self.model.token(login).expect("the login issued a token");
         let (login_index, refreshes) = (token.index, token.refreshes);

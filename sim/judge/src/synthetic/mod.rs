@@ -32,7 +32,8 @@ pub(crate) use scheduler::generate_with;
 
 use crate::record::History;
 
-/// Generates a correct history of at least `calls` calls, all of which return. The same seed gives the same history.
+/// Generates a history without violations that has at least `calls` calls. Every call in it returns to its client. The
+/// same seed always gives the same history.
 pub fn generate(calls: u64, seed: u64) -> History {
     generate_with(seed, &GeneratorOptions::large(calls)).0
 }

@@ -5,11 +5,12 @@ use crate::random::Rng;
 use crate::record::{Compare, Grant, GrantKind, Op, Operand};
 use crate::text::Text;
 
-/// Name of the administrator, and of its role.
+/// The name `root`, which is the name of both the administrator user and the administrator role.
 pub(super) const ROOT: &str = "root";
 pub(super) const ROOT_PASSWORD: &str = "r";
 
-/// Kind of administrative operation: one that concerns users or roles, or enables or disables auth.
+/// Kind of a generated administrative operation. Such an operation manages users or roles, enables auth or disables
+/// auth.
 #[derive(Clone, Copy)]
 pub(super) enum AdminOpKind {
     AuthEnable,
@@ -35,22 +36,25 @@ pub(super) enum KeyValueOpKind {
     Put {
         prev_kv: bool,
     },
-    /// A deletion of one key. The number is the percentage of these deletions that request the previous value.
+    /// A deletion of one key. The field is the probability, in percent, that the deletion requests the key's previous
+    /// value.
     Delete(u64),
     Get,
     SerializableGet,
-    /// A range read of the keys under `/<role>/`, for one role.
+    /// A range read of all keys that start with `/<role>/`, where `<role>` is the name of one role.
     Range {
         limit: u8,
     },
-    /// A range read at a revision from 0 to 5. Some of these reads only count the keys.
+    /// A range read whose `revision` field is chosen at random from 0 to 5. Some of these reads request only the number
+    /// of keys.
     HistoricalRange,
-    /// A transaction that creates a key and reads it back. If the key already exists, it only reads it.
+    /// A transaction that creates a key and then reads the key. If the key already exists, the transaction only reads
+    /// it.
     CreateTxn,
     /// A transaction that overwrites a key if its version is 1, and otherwise reads it.
     UpdateTxn,
-    /// A transaction that compares a key's value and writes in both branches. The success branch may write a different
-    /// key.
+    /// A transaction that compares the value of a key, and writes whether or not the comparison holds. The success
+    /// branch may write a different key than the one that was compared.
     ValueTxn,
 }
 
@@ -58,24 +62,26 @@ pub(super) enum KeyValueOpKind {
 /// operation.
 pub(super) struct SyntheticWorkload {
     pub(super) users: Vec<Text>,
-    /// Number of users that exist from the start, taken from the front of `users`. They are assigned the initial roles
-    /// round-robin.
+    /// Number of users that exist at the start of the history. They are the first entries of `users`. Each of them is
+    /// given one of the initial roles, in round-robin order.
     pub(super) initial_users: usize,
     pub(super) roles: Vec<Text>,
-    /// Number of roles that exist from the start, taken from the front of `roles`. Each may read and write the keys
-    /// under `/<role>/`.
+    /// Number of roles that exist at the start of the history. They are the first entries of `roles`. Each of these
+    /// roles may read and write the keys that start with `/<role>/`.
     pub(super) initial_roles: usize,
-    /// Passwords to choose from. Every user except root starts with the first one.
+    /// Passwords from which generated operations choose. Every user except root initially has the first password in
+    /// this list.
     pub(super) passwords: Vec<Text>,
     /// Key ranges, as `(key, range_end)`, on which permissions are granted and revoked.
     pub(super) ranges: Vec<(Text, Text)>,
     pub(super) keys: Vec<Text>,
-    /// Values to write. If the list is empty, every value is unique.
+    /// Values from which generated writes choose. If the list is empty, each write gets a unique value instead.
     pub(super) values: &'static [&'static str],
-    /// Whether the keys are divided among the roles, so that most calls are allowed. Users then mostly access the keys
-    /// of their initial role, and grants only restore the initial permissions.
+    /// Whether each role has its own share of the keys. If true, each user mostly accesses the keys of the user's
+    /// initial role, and a generated grant only ever restores an initial permission. As a result, most calls are
+    /// allowed.
     ///
-    /// If this is set, `keys` must hold equally many keys for each role, in the order of `roles`.
+    /// If this is true, `keys` must hold the same number of keys for each role, grouped in the order of `roles`.
     pub(super) is_partitioned: bool,
     pub(super) admin_weights: &'static [(u64, AdminOpKind)],
     pub(super) data_weights: &'static [(u64, KeyValueOpKind)],
@@ -106,8 +112,10 @@ impl SyntheticWorkload {
         ops
     }
 
-    /// Returns a random administrative operation. Returns `None` if the chosen operation would change root's password
-    /// or revoke root's roles, because hardly any administrative operation would succeed after that.
+    /// Returns a random administrative operation.
+    ///
+    /// Returns `None` instead if the random choice would change root's password or revoke a role from root. After such
+    /// an operation, hardly any further administrative operation would succeed.
     pub(super) fn admin_op(&self, rng: &mut Rng) -> Option<Op> {
         let number = index_below(rng, self.users.len());
         let user = self.users[number].clone();
@@ -144,8 +152,8 @@ impl SyntheticWorkload {
         })
     }
 
-    /// Returns a random key-value operation. `user` is the caller's index in `users`, if any. `serial` is a counter
-    /// that makes the written value unique.
+    /// Returns a random key-value operation. `user` is the index of the calling user in `users`, or `None` if the
+    /// client has no such user. `serial` is a counter from which a unique value to write is made.
     pub(super) fn data_op(&self, user: Option<usize>, serial: u64, rng: &mut Rng) -> Op {
         let (role, keys) = self.partition(user, rng);
         let key = choose(rng, keys);
@@ -194,8 +202,9 @@ impl SyntheticWorkload {
         }
     }
 
-    /// Chooses the role and the keys for the next operation. A range read covers the keys under `/<role>/`, and any
-    /// other operation uses one of the returned keys.
+    /// Chooses which part of the keyspace the next operation of `user` accesses. Returns a role name and a list of
+    /// keys. If the operation is a range read, it reads all keys that start with `/<role>/`. Any other operation uses
+    /// one of the keys in the list.
     fn partition(&self, user: Option<usize>, rng: &mut Rng) -> (&Text, &[Text]) {
         if !self.is_partitioned {
             return (&self.roles[0], &self.keys);
@@ -220,7 +229,8 @@ pub(super) fn choose<T: Clone>(rng: &mut Rng, choices: &[T]) -> T {
     choices[index_below(rng, choices.len())].clone()
 }
 
-/// Returns a random choice, with a probability proportional to its weight.
+/// Returns a random value from `choices`, which is a list of `(weight, value)` pairs. The probability of each value is
+/// proportional to its weight.
 pub(super) fn choose_weighted<T: Copy>(rng: &mut Rng, choices: &[(u64, T)]) -> T {
     let mut rest = rng.below(choices.iter().map(|(weight, _)| weight).sum());
     for &(weight, choice) in choices {

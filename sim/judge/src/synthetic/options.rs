@@ -8,53 +8,61 @@ use crate::text::Text;
 /// Strategy by which generated clients choose the users, passwords and tokens that they send.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum CredentialStrategy {
-    /// The first client is root, and every other client has its own user. A client usually knows its user's current
-    /// password.
+    /// Each client logs in as its own user. The first client is root. A client usually knows the current password of
+    /// its user.
     UserPerClient,
-    /// Every fourth client is root, and every other client has a random user. After a password change, a client must
-    /// guess the new password.
+    /// Every fourth client logs in as root. Each of the other clients logs in as a randomly chosen user. When a user's
+    /// password changes, the clients of that user must guess the new password.
     GuessedPasswords,
-    /// Clients log in as any user. A call presents a token that any client recently obtained, or no token.
+    /// Clients share their tokens. A client logs in as a random user. Each other call presents either no token, or a
+    /// recent token that any of the clients obtained.
     SharedTokens,
 }
 
-/// Options of one generated history.
+/// Options that control how a synthetic history is generated.
 pub(crate) struct GeneratorOptions {
     pub(super) clients: u64,
-    /// Number of calls, excluding the setup.
+    /// Number of calls to generate. The setup calls, which create the initial users and roles, are not counted.
     pub(super) calls: u64,
     pub(super) workload: SyntheticWorkload,
     pub(super) credentials: CredentialStrategy,
-    /// Percentage of AuthStatus calls among all calls other than logins.
+    /// Percentage of calls that are AuthStatus calls. Logins are not counted in the total.
     pub(super) status_percent: u64,
-    /// Percentage of operations on users and roles, among the calls that are neither logins nor AuthStatus. Only root
-    /// sends them, unless clients share their tokens.
+    /// Percentage of calls that are administrative operations on users and roles. Logins and AuthStatus calls are not
+    /// counted in the total.
+    ///
+    /// Only clients that act as root send administrative operations. If clients share their tokens, every client sends
+    /// them.
     pub(super) admin_percent: u64,
-    /// Fraction of calls whose response is lost, as numerator and denominator.
+    /// Fraction of the calls whose responses are lost, as `(numerator, denominator)`. For example, `(5, 100)` means 5
+    /// percent.
     pub(super) lost: (u64, u64),
-    /// Maximum time between two processing stages of a call, such as proposal and commit, in microseconds. With 0, a
-    /// call takes effect atomically.
+    /// Maximum time that a call takes to get from one processing stage to the next, in microseconds. Examples of stages
+    /// are proposing the call and committing it. If this is 0, each call passes through all of its stages at once.
     pub(super) stage_us: u64,
-    /// Maximum time between two faults, in microseconds, or `None` for no faults. A fault pauses, resumes or restarts a
-    /// member, or refreshes or expires a token.
+    /// Maximum time between two injected faults, in microseconds, or `None` to inject no faults. A fault either pauses,
+    /// resumes or restarts a member, or it refreshes or expires a token.
     pub(super) fault_us: Option<u64>,
-    /// Maximum number of log entries by which a member lags, unless it is paused.
+    /// Maximum number of committed log entries that a running member may leave unapplied. A paused member may lag
+    /// further.
     pub(super) lag_max: u64,
-    /// Lifetime and limits of tokens, or `None` for the defaults.
+    /// Settings for the lifetime of tokens and the limits on their number, or `None` to use the defaults.
     pub(super) token_rules: Option<TokenRules>,
     /// Whether to record only the clients' invoke and return events, and no events of the members.
     pub(super) is_client_only: bool,
     /// Whether the history ends as soon as the last call is sent, so that some calls never return.
     pub(super) leaves_calls_open: bool,
-    /// Injected bug: the cluster accepts one put in the second half of the history that it should reject.
+    /// Whether the fake cluster wrongly accepts one put that it should reject. This deliberately adds a violation to
+    /// the second half of the history.
     pub(crate) accepts_rejected_put: bool,
-    /// Injected bug: logins skip ReadIndex and check the password against their member's possibly stale state.
+    /// Whether the fake cluster has a deliberate bug in which a login skips the ReadIndex wait. The member then checks
+    /// the password against its own state, which may be stale.
     pub(crate) skips_login_read_index: bool,
 }
 
 impl GeneratorOptions {
-    /// Returns the preset for long histories with many users and keys, in which most calls are allowed. Even with a
-    /// million calls, the history is too short for a token to expire.
+    /// Returns the options for a long history with many users and keys, in which most calls are allowed. No token
+    /// expires in such a history: even a million calls take less virtual time than a token's lifetime.
     pub(super) fn large(calls: u64) -> GeneratorOptions {
         let roles: Vec<Text> = (0..16).map(|n| format!("p{n:02}").into()).collect();
         let keys = roles
@@ -92,11 +100,12 @@ impl GeneratorOptions {
         }
     }
 
-    /// Returns the preset for the linearization search. Its histories have only the clients' events, and their calls
-    /// contend for a few users and keys.
+    /// Returns the options for the histories with which the linearization search is tested. These histories hold only
+    /// the clients' events. Their calls compete for a few users and keys.
     ///
-    /// Tests of the search use fixed seeds, chosen because their histories exercise particular inference rules. If this
-    /// preset or the order in which random numbers are consumed changes, those seeds must be chosen again.
+    /// The tests of the search use fixed seeds. Each seed was chosen because its history exercises particular inference
+    /// rules of the search. New seeds must be chosen if these options change, or if the generator consumes its random
+    /// numbers in a different order.
     pub(crate) fn client_only(clients: u64, calls: u64, lost_percent: u64) -> GeneratorOptions {
         let keys = texts(&[
             "/app/a", "/app/b", "/app/c", "/ops/a", "/ops/b", "/log/a", "/web/a", "/web/b",
@@ -134,8 +143,8 @@ impl GeneratorOptions {
         }
     }
 
-    /// Returns the preset for the checker's tests: short histories in which members pause and restart, tokens expire,
-    /// auth is switched on and off, and many calls are rejected.
+    /// Returns the options for the histories with which the checker is tested. These histories are short but eventful:
+    /// members pause and restart, tokens expire, auth is enabled and disabled, and many calls are rejected.
     #[cfg_attr(not(test), expect(dead_code, reason = "only tests use this preset"))]
     pub(crate) fn with_faults(token_rules: TokenRules) -> GeneratorOptions {
         let ranges = [("/app/", "/app0"), ("/app/x", ""), ("/b", "\0"), ("z", "a")];
@@ -176,8 +185,8 @@ fn texts(names: &[&str]) -> Vec<Text> {
     names.iter().map(|name| Text::from(*name)).collect()
 }
 
-/// Relative frequencies of administrative operations in large histories. Grants outnumber revocations, so that most
-/// calls stay allowed.
+/// Relative frequencies of the administrative operations in large generated histories. Grants are more frequent than
+/// revocations, so that users keep the permissions for most of their calls.
 const LARGE_ADMIN_WEIGHTS: &[(u64, AdminOpKind)] = &[
     (1, AdminOpKind::UserDelete),
     (4, AdminOpKind::UserAdd),

@@ -7,20 +7,22 @@ use crate::record::{Event, FORMAT_VERSION, Header, History, Outcome, Reply, Toke
 /// Number of members in the fake cluster.
 pub(super) const MEMBERS: u64 = 3;
 
-/// Collects the events of a generated history and keeps its virtual time.
+/// Collects the events of a generated history. It also holds the current virtual time, with which each event is
+/// stamped.
 #[derive(Default)]
 pub(super) struct SyntheticHistoryRecorder {
     /// Current virtual time, in microseconds.
     pub(super) now_us: u64,
-    /// Call numbers in the order in which the fake cluster executed the calls. It has all answered calls, and those
-    /// that took effect although their response was lost.
+    /// Call numbers in the order in which the fake cluster executed the calls. The list contains every answered call,
+    /// and every call that took effect although its response was lost.
     pub(super) order: Vec<u64>,
     events: Vec<Event>,
     is_client_only: bool,
 }
 
 impl SyntheticHistoryRecorder {
-    /// Creates a recorder, which drops the members' events if `is_client_only` is set.
+    /// Creates a recorder. If `is_client_only` is true, the recorder keeps only the clients' events and discards the
+    /// members' events.
     pub(super) fn new(is_client_only: bool) -> SyntheticHistoryRecorder {
         SyntheticHistoryRecorder {
             is_client_only,
@@ -35,7 +37,7 @@ impl SyntheticHistoryRecorder {
         }
     }
 
-    /// Records the end of a call. Without a response, its outcome is unknown.
+    /// Records the return event of a call. If `response` is `None`, the event says that the call's outcome is unknown.
     pub(super) fn push_return(&mut self, call: u64, response: Option<Result<Reply, Refusal>>) {
         let outcome = match response {
             Some(Ok(reply)) => Outcome::Ok(Box::new(reply)),
@@ -51,7 +53,8 @@ impl SyntheticHistoryRecorder {
         self.push(What::Return { call, outcome });
     }
 
-    /// Returns the history, and the call numbers in the order in which the fake cluster executed the calls.
+    /// Returns the finished history. Also returns a list of call numbers, in the order in which the fake cluster
+    /// executed the calls.
     pub(super) fn finish(self, seed: u64, tokens: TokenRules) -> (History, Vec<u64>) {
         let header = Header {
             format: FORMAT.into(),

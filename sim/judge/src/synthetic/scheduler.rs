@@ -11,8 +11,8 @@ use crate::random::Rng;
 use crate::record::{History, Op, What};
 use std::collections::BTreeMap;
 
-/// Factor by which a delay may be stretched for a call whose response is lost, so that the call can take effect after
-/// its client has timed out.
+/// Factor by which the processing of a call may be slowed down if the call's response is lost. The slowdown lets such a
+/// call take effect after its client has timed out.
 const LATE_FACTOR: u64 = 20;
 
 /// An action that the history generator has scheduled for a point in virtual time.
@@ -22,8 +22,8 @@ enum ScheduledAction {
     Send(usize),
     /// The call with this number moves to its next processing stage, such as from proposed to committed.
     Advance(u64),
-    /// The call with this number returns to its client as soon as its response is ready. If its response is lost, it
-    /// times out instead.
+    /// The call with this number returns to its client as soon as its response is ready. If the response is lost, the
+    /// call times out instead.
     Return(u64),
     Fault,
 }
@@ -49,17 +49,19 @@ struct CallScheduler<'a> {
     /// Scheduled actions, ordered by time in microseconds and then by order of insertion.
     queue: BTreeMap<(u64, u64), ScheduledAction>,
     steps_queued: u64,
-    /// Calls that have not returned, or that may still take effect.
+    /// The calls that are still in progress, keyed by call number. A call stays here until it has returned to its
+    /// client and can no longer take effect.
     calls: BTreeMap<u64, FakeCall>,
-    /// Index of the client that waits for each call.
+    /// The index of the client that is waiting for each call to return, keyed by call number.
     waiting: BTreeMap<u64, usize>,
     last_call: u64,
-    /// Number of calls sent after the setup.
+    /// Number of calls that the clients have sent so far. The setup calls, which create the initial users and roles,
+    /// are not counted.
     calls_sent: u64,
 }
 
-/// Generates the history for a seed. Also returns the order in which the fake cluster executed the calls, including
-/// those that took effect although their response was lost.
+/// Generates the history for `seed`. Also returns the call numbers in the order in which the fake cluster executed the
+/// calls. That list includes the calls that took effect although their responses were lost.
 pub(crate) fn generate_with(seed: u64, options: &GeneratorOptions) -> (History, Vec<u64>) {
     let mut scheduler = CallScheduler {
         options,
@@ -82,7 +84,8 @@ pub(crate) fn generate_with(seed: u64, options: &GeneratorOptions) -> (History, 
 }
 
 impl CallScheduler<'_> {
-    /// Executes the setup calls one after another, and schedules each client's first call and the first fault.
+    /// Executes the setup calls, which create the users and roles, one after another. Then schedules the first call of
+    /// each client, and the first fault.
     fn set_up(&mut self) {
         for op in self.clients.setup_ops() {
             let mut call = self.invoke(0, None, op, false);
@@ -129,13 +132,14 @@ impl CallScheduler<'_> {
         200 + self.rng.below(most)
     }
 
-    /// Returns a random time in microseconds for a call to pass through `stages` processing stages, such as proposal
-    /// and commit.
+    /// Returns a random duration, in microseconds, that a call takes to pass through several processing stages.
+    /// `stages` is the number of stages. Examples of stages are proposing the call and committing it.
     fn stages_us(&mut self, stages: u64) -> u64 {
         self.cluster.rng.between(0, stages * self.options.stage_us)
     }
 
-    /// Records the invocation of a call on a random member.
+    /// Starts a call from `client` to a randomly chosen member, and records the call's invoke event in the history. If
+    /// `is_lost` is true, the client will never receive the response.
     fn invoke(&mut self, client: usize, token: Option<u64>, op: Op, is_lost: bool) -> FakeCall {
         self.last_call += 1;
         let member = self.rng.between(1, MEMBERS);
@@ -158,7 +162,8 @@ impl CallScheduler<'_> {
         }
     }
 
-    /// Sends a client's next call, and schedules its arrival and its return.
+    /// Sends the next call of `client`. Also schedules the call's arrival at a member, and the call's return to the
+    /// client.
     fn send(&mut self, client: usize) {
         self.calls_sent += 1;
         if self.calls_sent == self.options.calls / 2 + 1 {
@@ -185,8 +190,8 @@ impl CallScheduler<'_> {
         self.schedule(return_us, ScheduledAction::Return(number));
     }
 
-    /// Moves a call to its next processing stage, such as from proposed to committed. If `stage_us` is 0, the call
-    /// passes through all its stages at once.
+    /// Moves the call with this number to its next processing stage, for example from proposed to committed. If the
+    /// option `stage_us` is 0, stages take no time, and the call passes through all of them at once.
     fn advance(&mut self, number: u64) {
         let Some(call) = self.calls.get_mut(&number) else {
             return;
@@ -207,8 +212,8 @@ impl CallScheduler<'_> {
         }
     }
 
-    /// Returns a call to its client if its response is ready or lost, and schedules the client's next call. Otherwise
-    /// schedules another attempt.
+    /// Tries to complete the call with this number. If the call's response is ready or is lost, the call returns to its
+    /// client, and the client's next call is scheduled. Otherwise this method schedules itself to run again later.
     fn try_return(&mut self, number: u64) {
         let Some(&client) = self.waiting.get(&number) else {
             return; // A restart has already ended the call.
@@ -231,7 +236,8 @@ impl CallScheduler<'_> {
         self.schedule(wait_us, ScheduledAction::Send(client));
     }
 
-    /// Delivers an answered call's response, unless it is lost.
+    /// Returns an executed call to `client`. If the call's response is lost, the client gets an unknown outcome instead
+    /// of the response.
     fn respond(&mut self, client: usize, call: FakeCall) {
         let response = call.response.filter(|_| !call.is_lost);
         if let Some(response) = &response {
@@ -262,8 +268,8 @@ impl CallScheduler<'_> {
         self.schedule_fault();
     }
 
-    /// Restarts a member. The calls that it was handling time out, and only those that it has already proposed can
-    /// still take effect.
+    /// Restarts a member. All calls that the member was handling time out. A call that the member had already proposed
+    /// can still take effect, but the other calls cannot.
     fn restart(&mut self, member: u64) {
         let mut numbers = Vec::new();
         for call in self.calls.values_mut().filter(|call| call.member == member) {

@@ -7,8 +7,10 @@ use super::state::V2State;
 use crate::record::V2Ask;
 use std::collections::BTreeSet;
 
-/// A known cause of wrong v2 responses. The diagnosis tries to rule out the variants in the order of their declaration,
-/// which starts with those that need the most conditions to occur.
+/// A known cause of wrong responses from the v2 API.
+///
+/// The order of the variants matters. To find the cause of a violation, the checker tries to rule out each variant in
+/// turn, from first to last. The anomalies that need the most conditions to occur are declared first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum V2Anomaly {
     LostChange,
@@ -57,13 +59,16 @@ impl V2Anomaly {
     }
 }
 
-/// Kinds of wrong v2 behaviour that the model temporarily accepts, to test whether they explain a violation.
+/// The anomalies (known kinds of wrong behaviour) that the v2 model accepts as if they were correct. If a violation
+/// disappears when certain anomalies are accepted, those anomalies explain the violation.
 #[derive(Default)]
 pub(super) struct ToleratedAnomalies(pub(super) BTreeSet<V2Anomaly>);
 
 impl ToleratedAnomalies {
-    /// Handles a call whose response, `answer`, differs from the correct one, `expected`. Returns the state after the
-    /// call if one of the tolerated anomalies explains the difference, and `None` otherwise.
+    /// Checks whether one of the tolerated anomalies explains a wrong response. `answer` is the response that the
+    /// client received, and `expected` is the correct response.
+    ///
+    /// Returns the state after the call if an anomaly explains the difference. Returns `None` otherwise.
     pub(super) fn tolerate(
         &self,
         state: &V2State,
@@ -115,7 +120,8 @@ impl ToleratedAnomalies {
         }
     }
 
-    /// Returns a tolerated anomaly that would make a member permit the call (if `permits` is true) or deny it.
+    /// Looks for a tolerated anomaly that explains a member's wrong auth decision on `call`. `permits` is that
+    /// decision: true if the member permitted the call, and false if the member denied it.
     fn cause(&self, state: &V2State, call: &V2Call, permits: bool) -> Option<V2Anomaly> {
         let context = call.context.as_ref()?;
         let stale_views: Vec<&V2Auth> = state.auth_history.stale_states(context).collect();
@@ -146,8 +152,8 @@ impl ToleratedAnomalies {
     }
 }
 
-/// Returns the kind of anomaly that occurs if a member authorises the call using the outdated auth state `before`
-/// instead of the current state `now`.
+/// Returns the kind of anomaly that occurs if a member authorises `call` with outdated users and roles. `before` is the
+/// outdated auth state that the member uses, and `now` is the current auth state.
 fn classify_staleness(before: &V2Auth, now: &V2Auth, call: &V2Call) -> V2Anomaly {
     let password = |auth: &V2Auth| auth.users.get(&call.user).map(|user| user.password.clone());
     let passwords = password(before).zip(password(now));
@@ -164,8 +170,10 @@ fn classify_staleness(before: &V2Auth, now: &V2Auth, call: &V2Call) -> V2Anomaly
     }
 }
 
-/// Executes a call that a member permitted, rightly or wrongly. Returns the resulting state, or `None` if the call's
-/// response is impossible. If `is_stale` is set, a read may also return an older value of its key.
+/// Executes a call that a member permitted, regardless of whether the member should have permitted it.
+///
+/// Returns the state after the call, or `None` if the call cannot have produced the response `answer`. If `is_stale` is
+/// true, a read is also allowed to return an earlier value of its key.
 fn execute_permitted(
     state: &V2State,
     call: &V2Call,

@@ -5,7 +5,7 @@ use crate::record::V2Ask;
 use crate::text::Text;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A v2 role: the key patterns that it may read and write.
+/// A role of the v2 API. It holds the patterns of the keys that the role may read, and of the keys that it may write.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct V2Role {
     pub(super) read: BTreeSet<Text>,
@@ -19,7 +19,7 @@ pub(super) struct V2User {
     pub(super) roles: BTreeSet<Text>,
 }
 
-/// Auth state of the v2 API: the enabled flag, users and roles.
+/// Auth state of the v2 API. It holds the users, the roles, and whether auth is enabled.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct V2Auth {
     pub(super) enabled: bool,
@@ -29,16 +29,17 @@ pub(super) struct V2Auth {
 
 /// Access level of a v2 caller.
 pub(super) enum CallerAccess {
-    /// Full access.
+    /// The caller has full access, as an administrator.
     Admin,
-    /// The access that these roles grant.
+    /// The caller has only the permissions of the roles with these names.
     Roles(BTreeSet<Text>),
     /// No access, because the user is unknown or the password is wrong.
     Unauthenticated,
 }
 
 impl V2Auth {
-    /// Returns the access level of the call's user. A caller without a user name is a guest.
+    /// Returns the access level of the user who makes `call`. A call without a user name gets the access of the role
+    /// `guest`.
     pub(super) fn access_of(&self, call: &V2Call) -> CallerAccess {
         if !self.enabled {
             return CallerAccess::Admin;
@@ -78,7 +79,7 @@ impl V2Auth {
         })
     }
 
-    /// Returns whether the call's user is authorised to make it.
+    /// Returns whether the user who makes `call` has the permission for it.
     pub(super) fn permits(&self, call: &V2Call) -> bool {
         self.allows(&self.access_of(call), &call.request)
     }

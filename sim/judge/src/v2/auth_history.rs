@@ -11,16 +11,18 @@ use std::collections::BTreeSet;
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
-/// All earlier states of the v2 users and roles.
+/// Record of all earlier states of the v2 API's users and roles. A lagging member may still be using one of these
+/// states.
 #[derive(Clone, Debug, Default, PartialEq, Hash)]
 pub(super) struct AuthHistory {
     snapshots: Vec<AuthSnapshot>,
-    /// Grants that may or may not exist, because their user or role was changed concurrently.
+    /// Grants that may or may not exist. A concurrent change to the same user or role may have overwritten each of
+    /// them.
     uncertain: BTreeSet<GrantEntry>,
 }
 
-/// A single grant, as `(kind of holder, holder's name, granted item)`. The item is a role for a user, and a key pattern
-/// for a role.
+/// One grant in the v2 API: either a role that is granted to a user, or a key pattern that is granted to a role. The
+/// tuple holds the kind of the recipient (user or role), the recipient's name, and the granted role or pattern.
 type GrantEntry = (GrantHolder, Text, Text);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -29,7 +31,7 @@ enum GrantHolder {
     Role,
 }
 
-/// The auth state before one change.
+/// The users and roles of the v2 API as they were just before one call changed them.
 #[derive(Clone, Debug)]
 struct AuthSnapshot {
     /// Number of the call that made the change.
@@ -37,8 +39,8 @@ struct AuthSnapshot {
     auth: Arc<V2Auth>,
 }
 
-/// Compares only the call numbers of the changes. That is enough, because the same changes in the same order produce
-/// the same auth states.
+/// Equality compares only the number of the call that made the change. Comparing the auth states is unnecessary,
+/// because the same changes in the same order always produce the same auth states.
 impl PartialEq for AuthSnapshot {
     fn eq(&self, other: &AuthSnapshot) -> bool {
         self.change == other.change
@@ -74,8 +76,11 @@ impl AuthHistory {
         });
     }
 
-    /// Returns the outdated auth states that the member serving a call may still hold, oldest first. `context` lists
-    /// the changes that this member is known to have applied.
+    /// Returns the outdated auth states that a lagging member may still be using when it serves a call. The oldest
+    /// state is first.
+    ///
+    /// `context` lists the changes that the member is known to have applied. States from before those changes are not
+    /// returned.
     pub(super) fn stale_states(&self, context: &CompletedChanges) -> impl Iterator<Item = &V2Auth> {
         let mut moments = self.snapshots.iter();
         let known = moments.rposition(|snapshot| context.on_member.contains(&snapshot.change));
@@ -85,8 +90,11 @@ impl AuthHistory {
             .map(|snapshot| &*snapshot.auth)
     }
 
-    /// Returns `now` with every uncertain grant added (if `has_all` is true) or removed. A grant is uncertain if a
-    /// concurrent change of its user or role may have overwritten it. Returns `None` if there is no such grant.
+    /// Returns a copy of the auth state `now` in which the uncertain grants are decided one way. If `has_all` is true,
+    /// the copy has all uncertain grants. If it is false, the copy has none of them.
+    ///
+    /// A grant is uncertain if a concurrent change to the same user or role may have overwritten it. Returns `None` if
+    /// there are no uncertain grants.
     pub(super) fn with_uncertain_grants(&self, now: &V2Auth, has_all: bool) -> Option<V2Auth> {
         let mut auth = (!self.uncertain.is_empty()).then(|| now.clone())?;
         for (kind, name, item) in &self.uncertain {
@@ -108,7 +116,8 @@ impl AuthHistory {
     }
 }
 
-/// Returns the grants that exist in exactly one of the two states.
+/// Returns the grants in which two auth states differ. Each returned grant exists in either `one` or `other`, but not
+/// in both.
 fn differences(one: &V2Auth, other: &V2Auth) -> BTreeSet<GrantEntry> {
     let items = |auth: &V2Auth| -> BTreeSet<GrantEntry> {
         let users = auth.users.iter().flat_map(|(name, user)| {

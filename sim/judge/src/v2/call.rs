@@ -10,20 +10,23 @@ pub(super) struct V2Call {
     pub(super) user: Text,
     pub(super) password: Text,
     pub(super) request: V2Ask,
-    /// Auth changes that completed before the call was sent. Set only while the cause of a violation is being
-    /// diagnosed.
+    /// The auth changes that had completed before this call was sent. This is set only while the checker looks for the
+    /// cause of a violation.
     pub(super) context: Option<CompletedChanges>,
 }
 
-/// The changes of users and roles that had completed when a call was sent.
+/// The changes to the v2 API's users and roles that had already completed at the moment when one particular call was
+/// sent.
 #[derive(PartialEq)]
 pub(super) struct CompletedChanges {
-    /// Number of the call that was sent after these changes had completed.
+    /// Number of the call to which this record belongs. The listed auth changes had completed before that call was
+    /// sent.
     pub(super) call: u64,
-    /// Call numbers of the auth changes that were acknowledged by the member serving this call. That member must have
-    /// applied them.
+    /// Call numbers of the completed auth changes that were acknowledged by one particular member: the member that
+    /// serves `call`. That member must already have applied these changes.
     pub(super) on_member: BTreeSet<u64>,
-    /// Call numbers of the auth changes that any member had acknowledged.
+    /// Call numbers of the auth changes that had completed when `call` was sent, regardless of which member
+    /// acknowledged them.
     pub(super) anywhere: BTreeSet<u64>,
 }
 
@@ -36,6 +39,7 @@ pub(super) enum V2Response {
     Value(Text),
     /// Permission was denied.
     Denied,
-    /// The request is invalid in the current state, because something already exists or does not exist.
+    /// The request was refused because it is invalid in the current state. For example, it creates a role that already
+    /// exists, or deletes a user that does not exist.
     Refused,
 }

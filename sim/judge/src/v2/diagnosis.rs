@@ -6,14 +6,17 @@ use crate::linearizability::{Budget, History, check_briefly};
 use crate::verdict::VerdictKind;
 use std::collections::BTreeSet;
 
-/// Step and state limits of the linearizability check that is run for each candidate set of anomalies.
+/// Limits on the steps and the stored states of each linearizability check during a diagnosis. The diagnosis runs one
+/// such check for each set of anomalies that it tries.
 const BUDGET: Budget = Budget {
     steps: 20_000,
     states: 20_000,
 };
 
-/// Finds a minimal set of known anomalies, such as an outdated password, that explains the wrong responses, and returns
-/// their descriptions. The list is empty if no such set is found.
+/// Looks for the causes of the wrong responses in `calls`, among the known anomalies such as an outdated password.
+///
+/// Returns the descriptions of a minimal set of anomalies that together explain the wrong responses. Returns an empty
+/// list if no such set is found.
 pub(super) fn diagnose(calls: &History<V2Model>) -> Vec<&'static str> {
     let explains = |tolerated: &BTreeSet<V2Anomaly>| {
         let rules = V2Model {

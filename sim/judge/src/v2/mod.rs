@@ -21,15 +21,16 @@ use call::{CompletedChanges, V2Call, V2Response};
 use model::V2Model;
 use std::collections::BTreeMap;
 
-/// Id of the property that a verdict reports for a wrong v2 response.
+/// Id of the correctness property that a wrong response of the v2 API violates. The checker's verdict reports this id.
 const PROPERTY: &str = "P20";
 
-/// A history split into its v2 calls and all other events.
+/// A history that has been split into two parts: the calls to etcd's v2 API, and all other events.
 pub(crate) struct V2SplitHistory {
     calls: Calls<V2Model>,
-    /// The v2 calls, each annotated with the changes of users and roles that had completed before it was sent.
+    /// The v2 calls of the history. Each call also lists the changes to users and roles that had completed before the
+    /// call was sent.
     calls_with_context: Calls<V2Model>,
-    /// The member that each call was sent to.
+    /// The number of the member to which each v2 call was sent, keyed by call number.
     members: BTreeMap<u64, u64>,
     /// The history without the v2 calls, or `None` if it has no other calls.
     pub(crate) rest: Option<History>,
@@ -71,8 +72,10 @@ pub(crate) fn split(history: &History) -> Option<V2SplitHistory> {
     })
 }
 
-/// Converts the v2 calls to the input of the linearizability checker, which then refers to them by call number. If
-/// `with_context` is set, each call also lists the auth changes that had completed before it was sent.
+/// Extracts the v2 calls from `history`, and converts them to the input format of the linearizability checker. The
+/// checker's messages identify these calls by their call numbers.
+///
+/// If `with_context` is true, each call also lists the auth changes that had completed before the call was sent.
 fn read(history: &History, with_context: bool) -> Calls<V2Model> {
     let mut calls = Calls::counted_in("call");
     let mut pending: BTreeMap<u64, PendingV2Call> = BTreeMap::new();
@@ -170,8 +173,8 @@ fn answer(outcome: &Outcome) -> Option<V2Response> {
 }
 
 impl V2SplitHistory {
-    /// Checks that the v2 calls are linearizable. For a violation, the verdict names the known causes that explain it,
-    /// such as an outdated password.
+    /// Checks that the v2 calls are linearizable. If they are not, the verdict also names any known causes of the
+    /// violation, for example that a member used an outdated password.
     pub(crate) fn check_v2(&self) -> Verdict {
         let verdict = check(&V2Model::default(), &self.calls);
         match verdict.kind {

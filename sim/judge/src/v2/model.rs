@@ -12,7 +12,8 @@ use std::collections::BTreeSet;
 /// Linearizability model of the v2 API.
 #[derive(Default)]
 pub(super) struct V2Model {
-    /// Kinds of wrong behaviour that the model accepts. Empty except while the cause of a violation is being diagnosed.
+    /// The anomalies (known kinds of wrong behaviour) that the model accepts as if they were correct. The set is empty,
+    /// except while the checker looks for the cause of a violation.
     pub(super) tolerated: ToleratedAnomalies,
 }
 

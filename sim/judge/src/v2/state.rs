@@ -13,14 +13,16 @@ pub(super) struct V2State {
     pub(super) auth: V2Auth,
     /// All values that each key has had, newest last. Older values are kept because a watch may return them.
     pub(super) keys: BTreeMap<Text, Vec<Text>>,
-    /// Earlier auth states that lagging members may still hold. Empty except while the cause of a violation is being
-    /// diagnosed.
+    /// Earlier states of the users and roles, which a lagging member may still be using. This is filled in only while
+    /// the checker looks for the cause of a violation, and is empty otherwise.
     pub(super) auth_history: AuthHistory,
 }
 
 impl V2State {
-    /// Executes a request. Returns `None` if it is invalid in this state; the caller must then discard the state, which
-    /// may be partly changed.
+    /// Executes a request on this state and returns the response.
+    ///
+    /// Returns `None` if the request is invalid in this state. The state may then be partly changed, so the caller must
+    /// discard it.
     pub(super) fn execute(&mut self, request: &V2Ask) -> Option<V2Response> {
         match request {
             V2Ask::Put { key, value } => {
@@ -62,7 +64,8 @@ impl V2State {
         Some(V2Response::Done)
     }
 
-    /// Adds the auth state in `before` to the list of earlier states, if `call` changed the auth state.
+    /// Remembers the auth state from before `call`, if the call changed the auth state. `before` is the state before
+    /// the call, and `self` is the state after it. The old auth state is added to `auth_history`.
     pub(super) fn record_auth_change(&mut self, before: &V2State, call: &V2Call) {
         if let Some(context) = &call.context
             && self.auth != before.auth

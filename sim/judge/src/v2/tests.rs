@@ -6,8 +6,12 @@ use crate::record::{
 };
 use crate::verdict::VerdictKind;
 
-/// A test call: `user:password`, the request, and the response. The response is a value, empty for plain success,
-/// `denied` or `refused`.
+/// One call in a test, as a tuple of the credentials, the request and the response. The credentials have the form
+/// `user:password`. The response is one of these strings:
+/// - the empty string, for success without a value;
+/// - `denied`, if permission was denied;
+/// - `refused`, if the request was invalid;
+/// - any other text, which is the returned value.
 type TestCall = (&'static str, V2Ask, &'static str);
 
 fn history(calls: Vec<TestCall>) -> History {
@@ -15,8 +19,10 @@ fn history(calls: Vec<TestCall>) -> History {
     history_of(calls.collect(), (0, 0))
 }
 
-/// Builds a history from calls, each paired with the member that receives it. Calls run one after another, except that
-/// call number `late` returns only after call number `after`.
+/// Builds a history from `calls`. Each call is paired with the number of the member that receives it.
+///
+/// The calls are numbered from 1 and run one after another, with one exception. The call with the number `late` does
+/// not return until the call with the number `after` has returned.
 fn history_of(calls: Vec<(u64, TestCall)>, (late, after): (u64, u64)) -> History {
     let mut events = Vec::new();
     let mut last = None;
@@ -159,8 +165,10 @@ fn correct_responses_pass_and_wrong_responses_are_violations() {
     );
 }
 
-/// Asserts that the calls in `more` cause a violation whose verdict names the anomaly `name`. They run after setup
-/// calls that every member has applied. The first call in `more` stays in flight while the next `before` calls run.
+/// Asserts that the calls in `more` cause a violation, and that the verdict names the anomaly `name`.
+///
+/// The calls in `more` follow a fixed list of setup calls, which every member has applied. `before` is the number of
+/// later calls that complete before the first call in `more` returns.
 #[track_caller]
 fn assert_anomaly(more: Vec<(u64, TestCall)>, before: u64, name: &str) {
     let mut calls: Vec<(u64, TestCall)> = auth_setup()
@@ -200,7 +208,8 @@ fn put(value: &str) -> V2Ask {
     }
 }
 
-/// Returns a request that grants a pattern to `bob`'s role, or revokes it.
+/// Returns a request that changes the role of the user `bob`. If `allows` is true, the request grants the role access
+/// to the keys that match `pattern`. Otherwise it revokes that access.
 fn pattern(pattern: &str, allows: bool) -> V2Ask {
     let (role, pattern) = ("r".into(), pattern.into());
     match allows {
@@ -309,7 +318,8 @@ fn verdict_names_stale_auth_flag_lost_update_and_non_atomic_check() {
     assert_anomaly(torn, 2, name);
 }
 
-/// The member that gives the wrong response had itself acknowledged the revocation, so stale data cannot be the cause.
+/// In this history, the member that gives the wrong response had itself acknowledged the revocation. Stale data on that
+/// member therefore cannot be the cause.
 #[test]
 fn verdict_names_no_cause_if_no_known_anomaly_explains_the_violation() {
     let mut calls = auth_setup();

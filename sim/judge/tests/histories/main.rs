@@ -9,8 +9,11 @@ use gatehouse_judge::verdict::{Verdict, VerdictKind};
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
-/// Example histories. Each tuple holds the file name, the format, the object type that must be detected, and text that
-/// the verdict must contain. The text is empty for a linearizable history.
+/// The example histories and their expected verdicts. Each tuple has four elements:
+/// - the file name;
+/// - the file format that must be detected;
+/// - the kind of object, such as a register, that must be detected;
+/// - text that the verdict must contain, which is empty if the history is linearizable.
 const EXAMPLES: [(&str, Format, Object, &str); 13] = [
     (
         "stale-read.edn",

@@ -40,8 +40,10 @@ impl FuzzArgs {
         args.report.join(name)
     }
 
-    /// Opens the results file of this `fuzz` invocation and, with `--resume`, returns the runs already in it. There is
-    /// no results file if a planted bug is enabled or the seeds run in reverse order.
+    /// Opens the file in which this `fuzz` command stores the result of each run. With `--resume`, also returns the
+    /// results that the file already contains.
+    ///
+    /// No file is opened if a planted bug is enabled, or if the seeds are run in reverse order.
     fn open_results<W: Write>(
         &self,
         seeds: SeedSequence,
@@ -92,7 +94,8 @@ impl FuzzArgs {
     }
 }
 
-/// Runs the generated plans for the given profile and seeds, or for one shard of the seeds.
+/// Runs the `fuzz` command: generates a plan from each seed and runs it. With `--shard`, only a share of the seeds is
+/// run.
 ///
 /// # Errors
 /// Returns an error if the arguments are invalid, or if stdout or the report directory cannot be written.
@@ -168,7 +171,8 @@ pub(crate) fn execute(
     Ok(exit)
 }
 
-/// Runs the generated plan of a single seed, without a results file and without minimising it.
+/// Generates the plan for one seed and runs it. Unlike a full `fuzz` command, it writes no results file and does not
+/// minimise the plan if the run fails.
 ///
 /// # Errors
 /// Returns an error if stdout or the report directory cannot be written.

@@ -20,10 +20,12 @@ use std::io;
 /// Exit status of a command. The discriminant is the process exit code, which scripts depend on.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum ExitStatus {
-    /// Success: every run passed or, with `--bug`, the planted bug was detected as it should be.
+    /// The command succeeded. Without `--bug`, this means that every run passed. With `--bug`, it means that the
+    /// planted bug was detected.
     #[default]
     Expected = 0,
-    /// A safety violation was found or, with `--bug`, the planted bug went undetected.
+    /// The command failed. Without `--bug`, this means that a safety violation was found. With `--bug`, it means that
+    /// the planted bug was not detected.
     Violation = 1,
     /// The input was invalid, or the output could not be written.
     Usage = 2,
@@ -47,8 +49,10 @@ impl ExitStatus {
         }
     }
 
-    /// Returns the more severe of two exit statuses. `Usage` and `Nondeterminism` are the most severe, because they
-    /// make all other results unreliable. `Undecided` is the mildest failure.
+    /// Returns the more severe of two exit statuses.
+    ///
+    /// From least to most severe, the order is `Expected`, `Undecided`, `Stuck`, `Violation`, `Nondeterminism`,
+    /// `Usage`. The last two rank highest because they make all other results unreliable.
     pub(crate) fn worse(self, other: ExitStatus) -> ExitStatus {
         let severity = |exit: ExitStatus| match exit {
             ExitStatus::Expected => 0,

@@ -54,8 +54,8 @@ pub(crate) fn execute(
     Ok(ExitStatus::Expected)
 }
 
-/// Writes the HTML page next to the history file, and prints the verdict, the most important events and the page's
-/// path.
+/// Writes the HTML report for a history, next to the history file. Then prints the verdict, the run's most important
+/// events and the path of the report.
 fn report_history(
     file: &Path,
     history: &History,
@@ -228,7 +228,7 @@ fn summarise_directory(
     })
 }
 
-/// Writes the HTML report for the first of `runs` whose history file is in `directory`.
+/// Finds the first run in `runs` whose history file exists in `directory`, and writes the HTML report for that run.
 fn report_first_stored(
     directory: &Path,
     runs: &[&StoredRunResult],

@@ -16,17 +16,17 @@ use std::collections::BTreeMap;
 use std::io::Write;
 use std::path::PathBuf;
 
-/// Maximum number of failing plans that `fuzz` minimises for each violated property. Further failures of that property
-/// most likely show the same bug.
+/// Maximum number of failing plans that the `fuzz` command minimises for each violated checker property. Further plans
+/// that violate the same property most likely show the same bug.
 const SHRINKS_PER_PROPERTY_MAX: u32 = 3;
 
-/// Handler for the results of a fuzz session.
+/// Handles the result of each run of one `fuzz` command: prints it, stores it, and minimises some of the failing plans.
 pub(super) struct FuzzResultHandler<'s> {
     session: &'s FuzzArgs,
     args: &'s ValidatedArgs,
     results: Option<ResultsFile>,
-    /// Returns whether fuzzing should stop. The minimisation of a failing plan also polls this function, so that it
-    /// does not delay the stop.
+    /// Returns whether fuzzing should stop. The minimiser also polls this function, so that fuzzing can stop promptly
+    /// even while a failing plan is being minimised.
     should_stop: &'s dyn Fn() -> bool,
     /// Number of failing plans seen so far, by the id of the violated property.
     failures_by_property: BTreeMap<Option<String>, u32>,
@@ -49,8 +49,8 @@ impl<'s> FuzzResultHandler<'s> {
         }
     }
 
-    /// Prints and stores the result of `run`. If the run is one of the first few to violate its property, also
-    /// minimises its plan.
+    /// Prints and stores the result of `run`. If the run failed, also minimises its plan, unless enough plans that
+    /// violate the same property have been minimised already.
     ///
     /// # Errors
     /// Returns an error if stdout or the report directory cannot be written.
@@ -98,8 +98,8 @@ impl<'s> FuzzResultHandler<'s> {
     }
 }
 
-/// Reports the result of `run` and, if it failed, writes its plan next to its history. Returns the path of the history
-/// if it was stored.
+/// Reports the result of `run`. If the run failed, also writes its plan to a file next to its history file. Returns the
+/// path of the history file, if one was written.
 ///
 /// # Errors
 /// Returns an error if stdout or the report directory cannot be written.

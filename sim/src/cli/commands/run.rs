@@ -26,8 +26,8 @@ pub(crate) fn scenarios(files: &[PathBuf]) -> Result<Vec<Scenario>, CommandError
     })
 }
 
-/// Returns the seeds to run for `scenario`: those on the command line, otherwise those that the scenario's file lists,
-/// otherwise seed 1.
+/// Returns the seeds with which to run `scenario`. Seeds on the command line take precedence. Without them, the seeds
+/// listed in the scenario's file are used. If the file lists none, seed 1 is used.
 pub(crate) fn seeds(seed_args: &SeedArgs, scenario: &Scenario) -> Vec<u64> {
     match seed_args.given() {
         Some(range) => range.collect(),
@@ -36,7 +36,8 @@ pub(crate) fn seeds(seed_args: &SeedArgs, scenario: &Scenario) -> Vec<u64> {
     }
 }
 
-/// Returns every requested run, each with the file of its scenario.
+/// Returns the runs to execute: one for each combination of scenario, seed and selected planted bug, if any. Each run
+/// is paired with the path of its scenario file.
 fn run_specs(
     scenarios: &[Scenario],
     seed_args: &SeedArgs,
@@ -122,7 +123,8 @@ pub(crate) struct RunReporter<'r, W: Write> {
     exit: ExitStatus,
     found_bugs: Vec<&'static str>,
     with_bug: bool,
-    /// Whether the runs together should reach every coverage point and every point where a delay can be injected.
+    /// Whether this batch of runs is expected to exercise everything that the simulator counts. That means every
+    /// coverage point (a rare situation), and every point in the server where a delay can be injected.
     pub(crate) expects_full_coverage: bool,
 }
 
@@ -153,8 +155,9 @@ impl<'r, W: Write> RunReporter<'r, W> {
         })
     }
 
-    /// Reports the next result. `replay_args` holds the arguments with which `replay` repeats the run. Returns the path of
-    /// the history if it was stored.
+    /// Adds a finished run to the results, and prints it if the output settings require that. `replay_args` holds the
+    /// arguments that a user can pass to the `replay` command to repeat the run. Returns the path of the run's history
+    /// file, if one was written.
     ///
     /// # Errors
     /// Returns an error if stdout or the report directory cannot be written.
@@ -196,8 +199,8 @@ impl<'r, W: Write> RunReporter<'r, W> {
         Ok(history)
     }
 
-    /// Adds a run from an earlier, resumed `fuzz` invocation to the results table, and includes its verdict in the exit
-    /// status.
+    /// Adds a run that an earlier `fuzz` command executed, and that `--resume` has read from the results file. The run
+    /// appears in the results table, and its verdict affects the exit status.
     pub(crate) fn add_recorded_run(&mut self, run: &RunSummary<'_>) {
         self.exit = self.exit.worse(ExitStatus::of(run.verdict));
         self.table.add(run, self.jobs);
@@ -217,8 +220,8 @@ impl<'r, W: Write> RunReporter<'r, W> {
         Ok(())
     }
 
-    /// Prints a warning to stderr. The command's exit status becomes `exit` if that is more severe than the current
-    /// status.
+    /// Prints the warning `text` to stderr. Also raises the command's exit status to `exit`, unless the status is
+    /// already more severe.
     pub(crate) fn warn(&mut self, text: &str, exit: ExitStatus) {
         self.exit = self.exit.worse(exit);
         self.progress.suspend(|| print_stderr(text));

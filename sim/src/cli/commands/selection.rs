@@ -8,7 +8,8 @@ use std::path::{Path, PathBuf};
 
 /// Plan and seed that the command-line arguments select: an existing plan, or one to generate.
 pub(crate) enum SelectedPlan {
-    /// An existing plan, with the seed if one is known. The list holds the one scenario or plan file that was named.
+    /// A plan that was loaded from a scenario or a plan file. The `Vec` always holds exactly that one plan. The second
+    /// field is the seed to run it with, if one is known.
     Scenarios(Vec<Scenario>, Option<u64>),
     /// A plan generated from a profile and a seed.
     Generated(FuzzProfile, u64),

@@ -29,8 +29,9 @@ pub(crate) struct MinimisationSummary {
     verdict: VerdictKind,
     property: Option<String>,
     bug: Option<&'static str>,
-    /// Number of client steps before minimisation, including repetitions. `shrunk_ops` and `shrunk_faults` count the
-    /// steps and faults that remain afterwards.
+    /// Number of client steps in the plan before minimisation. A repeated step counts once per repetition.
+    ///
+    /// For the minimised plan, `shrunk_ops` is the number of steps and `shrunk_faults` is the number of faults.
     steps: u64,
     pub(crate) shrunk_ops: u64,
     shrunk_faults: usize,
@@ -44,7 +45,7 @@ pub(crate) struct MinimisationSummary {
 pub(crate) enum ShrinkOutcome {
     /// The plan was minimised and saved.
     Stored(MinimisationSummary),
-    /// The failure did not reproduce. The original plan was saved at this path.
+    /// The failure did not occur again when the plan was rerun. The plan was saved without minimisation, at this path.
     NotReproduced(PathBuf),
 }
 

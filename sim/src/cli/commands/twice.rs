@@ -14,16 +14,17 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-/// Settings of one of the two child processes that the `twice` command compares. The two processes differ in every
-/// setting that must have no effect on a run.
+/// Settings of one child process of the `twice` command. That command checks determinism by executing the same runs in
+/// two child processes. The two get different settings on purpose, for example for logging, to show that these settings
+/// do not affect a run.
 struct ChildProcessConfig {
     name: &'static str,
     jobs: &'static str,
-    /// Log filter of the child process. One child formats the log lines of every crate, which is the strictest test
-    /// that logging has no effect on a run. The log output is discarded.
+    /// Log filter of the child process. One of the two child processes enables the log of every crate. This is the
+    /// strictest test that logging has no effect on a run. The log output itself is discarded.
     log: &'static str,
-    /// Whether to execute the runs in reverse order. State that a run leaves in its process must not affect the next
-    /// run.
+    /// Whether the child process executes the runs in reverse order. Reversing the order tests that a run leaves no
+    /// state in the process that affects the next run.
     backwards: bool,
 }
 
@@ -42,7 +43,8 @@ const CHILD_CONFIGS: [ChildProcessConfig; 2] = [
     },
 ];
 
-/// The fields of a run's JSON output line that are compared between the two processes.
+/// Result of one run, as a child process of the `twice` command prints it in JSON. It holds only the fields that are
+/// needed to compare the results of the two child processes.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 struct ComparedRun {
     scenario: String,
@@ -54,7 +56,8 @@ struct ComparedRun {
     virtual_ms: u64,
 }
 
-/// Executes every run in two child processes and compares the results.
+/// Runs the `twice` command, which checks determinism. It executes each run once in each of two child processes, and
+/// compares the two results.
 ///
 /// # Errors
 /// Returns an error if the arguments are invalid, a child process cannot be started or fails, or stdout cannot be
@@ -234,8 +237,9 @@ fn print_mismatch(
 /// Number of matching trace lines to show before the first difference.
 const CONTEXT_LINES: usize = 5;
 
-/// Reruns only the run whose trace hashes differed, in both child processes, and prints the first trace line that
-/// differs.
+/// Shows where a nondeterministic run diverges. `line` is a run whose trace hash differed between the two child
+/// processes. The function repeats only that run in both processes, and prints the first line in which their traces
+/// differ.
 fn print_first_difference(
     line: &ComparedRun,
     command_args: &[OsString],

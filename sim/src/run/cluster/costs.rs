@@ -7,8 +7,8 @@ use gatehouse_clients::rng::{Rng, RngPurpose};
 use std::net::IpAddr;
 use std::time::Duration;
 
-/// Makes the simulation charge the plan's costs (connection set-up time, bandwidth and CPU time) to the members at
-/// `addresses`. Must be called before the members boot.
+/// Makes the members at `addresses` as slow as the plan specifies. The plan can set the time to establish a connection,
+/// the network bandwidth, and the CPU time per database row. Must be called before the members boot.
 pub(super) fn install(plan: &Plan, seed: u64, addresses: &[IpAddr]) {
     if let Some(ms) = plan.long_round_trip_ms() {
         set_connect_time(Duration::from_millis(ms));

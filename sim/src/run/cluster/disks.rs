@@ -31,7 +31,8 @@ impl SimulatedCluster {
         self.kill_if_power_was_cut(member);
     }
 
-    /// Kills a member if the power cut scheduled on its disk has happened.
+    /// Kills a member if its simulated disk has lost power through a scheduled power cut. Does nothing if no power cut
+    /// was scheduled, or if it has not happened yet.
     pub(super) fn kill_if_power_was_cut(&self, member: u64) {
         let server = self.server(member);
         if server.power_cut_armed.swap(false, Ordering::Relaxed)
@@ -41,8 +42,10 @@ impl SimulatedCluster {
         }
     }
 
-    /// Tells a member's disk that the next power cut will be followed by corruption (bit rot). The power cut then keeps
-    /// all writes to the member's commit counter, because a member cannot detect both faults together. See
+    /// Tells a member's simulated disk that the next power cut will be followed by data corruption (bit rot).
+    ///
+    /// The power cut then loses no write to the commit counter, the file with which a member detects that its store was
+    /// rolled back. This is needed because a member cannot detect corruption that is combined with such a loss. See
     /// `SimDisk::expect_rot`.
     pub(crate) fn expect_rot(&self, member: u64) {
         self.machine(member).disk().expect_rot();
@@ -74,8 +77,8 @@ impl SimulatedCluster {
         self.machine(member).start();
     }
 
-    /// Makes `operation` (writes or syncs) fail on a member's disk. `next` is the number of operations that fail; with
-    /// `None`, all of them fail.
+    /// Makes one kind of operation, either writes or syncs, fail on a member's disk. If `next` is `Some(n)`, the next
+    /// `n` such operations fail. If it is `None`, all of them fail.
     pub(crate) fn fail_disk(&self, member: u64, operation: DiskOperation, next: Option<u64>) {
         let count = next.map_or_else(|| "all".to_owned(), |next| format!("the next {next}"));
         let kind = match operation {
@@ -87,7 +90,8 @@ impl SimulatedCluster {
         self.machine(member).disk().set_failing(operation, next);
     }
 
-    /// Undoes [`SimulatedCluster::fail_disk`], and reboots the member if an operation failed.
+    /// Ends the disk errors that [`SimulatedCluster::fail_disk`] injected. Reboots the member if one of its disk
+    /// operations has failed.
     pub(crate) fn clear_disk_errors(&self, member: u64, operation: DiskOperation) {
         self.recorder.fault(format!("disk of n{member} mended"));
         self.machine(member).disk().set_failing(operation, Some(0));
@@ -139,8 +143,8 @@ impl SimulatedCluster {
         self.machine(member).disk().reset_latency();
     }
 
-    /// Whether a member takes no part in the run: its data is corrupt or lost, it was removed, or it is an unused
-    /// spare.
+    /// Whether a member takes no part in the run. This is the case if its data is corrupt or lost, or if it was removed
+    /// from the cluster. It is also the case for a spare machine that has not been started.
     pub(crate) fn is_out_of_service(&self, member: u64) -> bool {
         self.server(member).out_of_service.load(Ordering::Relaxed)
     }

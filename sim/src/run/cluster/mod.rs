@@ -30,13 +30,14 @@ struct SimulatedMember {
     machine: Machine,
     /// Clock drift that the plan sets for this member, in parts per million.
     drift_ppm: i64,
-    /// Whether a power cut is scheduled to happen after a number of disk operations, and the member has not been killed
-    /// for it yet.
+    /// Whether a scheduled power cut is pending. Such a power cut happens after a set number of disk operations. The
+    /// flag is cleared once the simulator has handled the power cut by killing the member.
     power_cut_armed: AtomicBool,
-    /// Whether the member takes no part in the run: its data is corrupt or lost (see `disks.rs`), it was removed from
-    /// the cluster, or it is a spare that has not been started.
+    /// Whether the member takes no part in the run. This is the case if its data is corrupt or lost (see `disks.rs`),
+    /// or if it was removed from the cluster. It is also the case for a spare machine that has not been started.
     out_of_service: Arc<AtomicBool>,
-    /// Whether the machine is a spare (reserved for being added to the cluster later) that has never been started.
+    /// Whether this machine is a spare that has not been started yet. A spare is not an initial member, but can be
+    /// added to the cluster during the run.
     spare: AtomicBool,
     /// Installed server version, encoded by `Version::number`.
     version: Arc<AtomicU32>,
@@ -92,7 +93,8 @@ impl SimulatedCluster {
         cluster
     }
 
-    /// Records the offset and drift of a member's clock in the history, if the plan uses JWTs.
+    /// Records the offset and drift of a member's clock in the history. Does nothing unless the plan uses JWTs, because
+    /// the checker needs these values only for JWTs.
     fn record_clock(&self, member: u64) {
         if self.records_clocks {
             let (ahead_us, drift_ppm) = self.machine(member).clock().error();
@@ -126,7 +128,8 @@ impl SimulatedCluster {
         &self.server(member).machine
     }
 
-    /// Cuts a member's power, which loses or tears its unsynced writes. Does nothing if the member is already down.
+    /// Simulates a power cut on a member. Disk writes that were not synced are lost or only partly written. Does
+    /// nothing if the member is already down.
     pub(crate) fn kill(&self, member: u64) {
         let machine = self.machine(member);
         if machine.condition() == Condition::Down {
@@ -138,8 +141,10 @@ impl SimulatedCluster {
         machine.cut_power();
     }
 
-    /// Boots a member from its disk, cutting the power first if the member is still up. Does nothing if the member is
-    /// out of service (removed, without usable data, or an unused spare).
+    /// Boots a member from its disk. If the member is still running, its power is cut first.
+    ///
+    /// Does nothing if the member is out of service, which means that it was removed, has no usable data, or is a spare
+    /// machine that was never started.
     pub(crate) fn restart(&self, member: u64) {
         let machine = self.machine(member);
         if self.is_out_of_service(member) {
@@ -156,8 +161,8 @@ impl SimulatedCluster {
         machine.start();
     }
 
-    /// Installs a server version on a member, unless a newer one is installed. The version takes effect at the next
-    /// boot.
+    /// Simulates an upgrade of a member to the server version `version`. The member runs that version from its next
+    /// boot. Does nothing if the member already has a newer version installed.
     pub(crate) fn upgrade(&self, member: u64, version: &str) {
         let version = parse_version(version);
         self.recorder
@@ -176,13 +181,14 @@ impl SimulatedCluster {
         }
     }
 
-    /// Whether a member must serve clients once all faults are healed. That is the case for a voter that is not out of
-    /// service (removed, without usable data, or never started).
+    /// Whether a member must serve clients once all faults are healed. Every voter must, unless it was removed from the
+    /// cluster, has no usable data, or was never started.
     pub(crate) fn must_serve(&self, member: u64) -> bool {
         !self.is_out_of_service(member) && self.recorder.is_voter(member)
     }
 
-    /// Whether a member is a learner that is in service, and so must catch up once all faults are healed.
+    /// Whether a member is a learner that still takes part in the run. Such a learner must catch up with the voters
+    /// once all faults are healed.
     pub(crate) fn is_running_learner(&self, member: u64) -> bool {
         !self.is_out_of_service(member) && self.recorder.is_learner(member)
     }
@@ -221,8 +227,8 @@ impl SimulatedCluster {
         self.net.unclog_node(self.machine(member).node());
     }
 
-    /// Blocks all traffic from member `from` to member `to`. No history event is written, because the caller records
-    /// one event for the whole partition.
+    /// Blocks all traffic from member `from` to member `to`. This function writes no fault event to the history. A
+    /// partition blocks several links, so the calling code records one event for all of them.
     pub(crate) fn cut_link(&self, from: u64, to: u64) {
         self.recorder
             .start_outage(ConnectivityOutage::LinkCut(from, to));
@@ -328,12 +334,12 @@ impl SimulatedCluster {
         }
     }
 
-    /// Returns the counters of disk and network operations. They are added to the trace hash, which is used to detect
-    /// nondeterminism.
+    /// Returns the counts of the run's disk and network operations. The counts are added to the trace hash, which is
+    /// used to detect nondeterminism.
     ///
-    /// Disk contents are not hashed, because all builds must produce the same hash and redb writes markers into unused
-    /// pages only in builds with debug assertions. The contents of the stores are covered by the state hashes that the
-    /// liveness check records.
+    /// The contents of the disks are not added to the hash, because debug and release builds must produce the same
+    /// hash. Their disk contents differ: with debug assertions, redb writes markers into unused pages. The stored data
+    /// still affects the trace hash, through the hashes of the members' states that the liveness check records.
     pub(crate) fn io_counters(&self) -> Vec<u64> {
         let disks = self.servers.iter().flat_map(|server| {
             let counters = server.machine.disk().counters();
@@ -439,8 +445,10 @@ fn boot_member(
     }
 }
 
-/// Records that a member's server exited on its own. The exit counts as a failure of the run unless the member was
-/// removed, could not join, or was hit by an injected disk fault.
+/// Records that a member's server exited without being killed by the simulator.
+///
+/// Such an exit makes the run fail, except in three cases: the member was removed from the cluster, it could not join
+/// the cluster, or an injected disk fault stopped it.
 fn record_exit(
     member: u64,
     result: Result<(), ServerError>,
@@ -536,8 +544,8 @@ fn config(plan: &Plan, member: u64) -> Config {
     }
 }
 
-/// Returns the duration that clients use as their connect timeout, their keepalive ping interval and their ping
-/// timeout.
+/// Returns the duration that the simulated clients use for three settings: the connect timeout, the interval between
+/// keepalive pings, and the timeout of a ping.
 pub(crate) fn client_keepalive(plan: &Plan) -> Duration {
     KEEPALIVE.max(Duration::from_millis(3 * plan.round_trip_ms()))
 }

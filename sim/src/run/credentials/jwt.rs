@@ -23,8 +23,8 @@ const HMAC_SECRET: &[u8] = b"everybody who verifies has it";
 /// Secret that no member trusts, used to sign forged tokens.
 const UNTRUSTED_SECRET: &[u8] = b"somebody else's";
 
-/// Panic message for loading the JWT signing keys and for signing with them. Neither can fail: a validated plan names a
-/// supported signing method, and the keys are constants.
+/// Message for the `expect` calls that load a JWT signing key or sign with one. These operations cannot fail, because
+/// the keys are constants and plan validation accepts only supported signing methods.
 const KEYS_ARE_VALID: &str =
     "the built-in JWT keys support every signing method that a plan may name";
 
@@ -56,8 +56,8 @@ struct JwtClaims {
     exp: u64,
 }
 
-/// Signs a JWT outside the cluster, as an external issuer would. The JWT claims the auth revision in `status`, plus the
-/// offset that `issue` specifies.
+/// Signs a JWT outside the cluster, as an external token issuer would. The JWT's auth revision is the cluster's
+/// revision, taken from `status`, plus the offset `issue.revision_off`.
 pub(crate) fn issue(config: &JwtConfig, status: AuthStatus, issue: &ExternalJwt) -> String {
     let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
     let now = now.map_or(0, |now| now.as_secs());

@@ -7,7 +7,8 @@ use xxhash_rust::xxh3::xxh3_64;
 /// report.
 pub const PASSWORD_MARKER: &str = "pw-7f3c-";
 
-/// Returns the password for `id`. It is the same in every run, so that runs can share cached bcrypt hashes.
+/// Returns the actual password for a password id in a plan, such as `alice-1`. An id gives the same password in every
+/// run, so that runs can share cached bcrypt hashes.
 pub(crate) fn password(id: &str) -> String {
     format!("{PASSWORD_MARKER}{:016x}", xxh3_64(id.as_bytes()))
 }

@@ -28,9 +28,11 @@ pub(crate) fn for_member() -> Tls {
     }
 }
 
-/// Returns the TLS configuration of a client whose certificate has the common name (CN) `name`, or no CN for `None`.
-/// Certificates exist only for `root`, `alice` and `bob`. Any other name gets a certificate whose CN is an unknown
-/// user.
+/// Returns the TLS configuration for a simulated client. `name` is the common name (CN) that the client's certificate
+/// should have. With `None`, the certificate has no CN.
+///
+/// Matching certificates exist only for `root`, `alice` and `bob`. For any other name, the client gets a certificate
+/// whose CN names a user that does not exist.
 pub(crate) fn for_client(name: Option<&str>) -> ClientTls {
     let texts = match name {
         Some("root") => texts!("root"),

@@ -7,7 +7,8 @@ use gatehouse_clients::plan::{DiskOperation, FaultKind};
 use gatehouse_clients::rng::Rng;
 use std::time::Duration;
 
-/// Injects a disk fault on `member`, waits for `duration`, then undoes the fault. Other kinds of fault are ignored.
+/// Injects the disk fault `kind` on `member`, waits for `duration`, then undoes the fault. Does nothing if `kind` is
+/// not a disk fault.
 pub(super) async fn inject(
     cluster: &SimulatedCluster,
     kind: &FaultKind,

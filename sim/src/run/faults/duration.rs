@@ -19,7 +19,9 @@ pub(super) async fn on_member(
     }
 }
 
-/// Sleeps for the duration of a fault and returns `true`. Returns `false` at once if the fault has no duration.
+/// Waits until an injected fault is due to end, and returns whether the caller should undo the fault. If `duration` is
+/// set, sleeps that long and returns `true`. If it is `None`, the fault stays in effect, so the function returns
+/// `false` at once.
 pub(super) async fn wait_for_end(duration: Option<Duration>) -> bool {
     match duration {
         Some(duration) => {

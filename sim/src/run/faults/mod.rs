@@ -17,14 +17,15 @@ use std::time::Duration;
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
 
-/// Interval at which a fault that waits for an election polls for a new leader, in milliseconds.
+/// Some faults wait until a new leader is elected. This is the interval at which they check for one, in milliseconds.
 const LEADER_POLL_MS: u64 = 5;
 
-/// Maximum time, in election timeouts, that a partition fault waits for the remaining members to elect a leader.
+/// Longest wait for a new leader after a fault has partitioned one member from its peers. The unit is election
+/// timeouts.
 const ELECTION_TIMEOUTS_MAX: u64 = 20;
 
-/// Time for which a slow network link lets traffic through, in milliseconds. A slow link is simulated by alternately
-/// blocking and opening it. This time is long enough to flush the queued messages.
+/// How long a slow network link stays open each time, in milliseconds. The simulator makes a link slow by blocking and
+/// opening it in turns. The link stays open long enough to deliver the messages that have queued up.
 const LINK_OPEN_MS: RandomRange = RandomRange { low: 1, high: 10 };
 
 /// Spawns one task per fault of the plan. Faults that are still active when the tasks are aborted are undone by
@@ -232,12 +233,15 @@ fn peers(cluster: &SimulatedCluster, member: u64) -> Vec<u64> {
     others.filter(|peer| *peer != member).collect()
 }
 
-/// Partitions a member from its peers, waits until the peers have a leader, and heals the partition `duration` later.
+/// Partitions `member` from its peers and waits until the peers have a leader. Then waits for `duration` more, and
+/// heals the partition.
 ///
-/// The purpose is to leave the partitioned member with a conflicting log tail, which a fixed duration would not
-/// achieve. If the partition heals before the election, no log entries conflict. If it heals long after the election,
-/// the peers have written as many entries as the partitioned member holds, so every stale entry is simply overwritten.
-/// The wait for a leader is bounded, because other faults may prevent an election.
+/// The aim is to leave `member` with entries at the end of its log that conflict with the new leader's log. A partition
+/// of fixed length would not achieve this. If it healed before the election, no entries would conflict. If it healed
+/// long after the election, the peers would have written at least as many entries as `member` holds. Every stale entry
+/// would then simply be overwritten.
+///
+/// The wait for a leader has a time limit, because other faults may prevent an election.
 async fn cut_peers(context: &RunContext, member: u64, duration: Option<Duration>) {
     let peers = peers(&context.cluster, member);
     let description = describe(&[member], &peers, LinkDirection::Both);
@@ -258,10 +262,10 @@ async fn cut_peers(context: &RunContext, member: u64, duration: Option<Duration>
     }
 }
 
-/// Simulates slow network links by delivering their traffic in bursts.
+/// Makes the network links `links` slow, so that they deliver their traffic in bursts.
 ///
-/// madsim has a single latency for all links, so each link is repeatedly blocked for `ms` and then opened briefly.
-/// Message order is preserved, as it must be on one connection.
+/// madsim cannot set the latency of a single link. This function therefore blocks the links for `ms` milliseconds,
+/// opens them briefly, and repeats. Messages stay in order, as they must on one connection.
 async fn slow_link(
     context: &RunContext,
     links: Vec<(u64, u64)>,

@@ -8,8 +8,8 @@ use gatehouse_judge::record::{Compare, Op, Operand, Outcome, What};
 use gatehouse_judge::text::Text;
 
 impl RecordedRun {
-    /// Records that `member` proposes `op` to raft, as one of the steps that implement the client's lock or election
-    /// call `call_id`.
+    /// Records that `member` proposes `op` to raft on behalf of a client. A member executes a call to the Lock or
+    /// Election service as a series of such proposals. `call_id` identifies the client's call.
     pub(super) fn record_lock_step(
         &mut self,
         member: u64,

@@ -10,8 +10,9 @@ pub(crate) fn peer_url(machine: u64) -> String {
     format!("http://10.0.0.{machine}:{PEER_PORT}")
 }
 
-/// Tracks the raft id and the role of each machine. An initial member's id is its machine number; a member added later
-/// has a random id.
+/// Tracks the cluster membership of each simulated machine: its raft id, and whether it is a voter, a learner or
+/// removed. For an initial member, the raft id equals the machine's number. A member that is added later gets a random
+/// raft id.
 #[derive(Default)]
 pub(super) struct MembershipTracker {
     /// Machine numbers, keyed by raft id.
@@ -52,7 +53,9 @@ impl MembershipTracker {
         self.machines.insert(id, machine);
     }
 
-    /// Records a successfully applied membership change. Every member reports the same change, and some report it late.
+    /// Updates the tracked membership after a member has successfully applied `op`. Does nothing if `op` is not a
+    /// membership change. The function is called once per member for the same change, and a lagging member may call it
+    /// much later than the others.
     pub(super) fn applied(&mut self, op: &Op) {
         let Op::Member(op) = op else { return };
         match op {

@@ -13,12 +13,14 @@ use gatehouse_judge::record::{self, MessageEnd, What};
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-/// Maximum number of raft messages kept per run; the oldest are evicted. This covers an hour of a fault-free cluster
-/// and takes about 50 megabytes of memory.
+/// Maximum number of raft messages that are kept for one run. Beyond that, the oldest messages are dropped. The limit
+/// is enough for one hour of a fault-free cluster, and takes about 50 megabytes of memory.
 const MESSAGES_MAX: usize = 500_000;
 
-/// Maximum number of message groups in one history event, where a group holds identical raft messages. The limit keeps
-/// each line of a history file short enough for the parser to accept.
+/// Maximum number of message groups in one event of the history. A group stands for all raft messages that have
+/// identical contents.
+///
+/// Each event is one line of the history file, and the limit keeps that line short enough for the parser.
 const GROUPS_PER_EVENT: usize = 500;
 
 /// Time without traffic after which both ends close a peer connection.
@@ -26,7 +28,8 @@ const CONNECTION_TIMEOUT: Duration = PEER_KEEPALIVE
     .interval
     .saturating_add(PEER_KEEPALIVE.timeout);
 
-/// A condition that prevents the delivery of raft messages. Members are identified by machine number, starting at 1.
+/// A condition that prevents the delivery of raft messages, such as a blocked network link. The fields of the variants
+/// identify members by the number of their simulated machine, starting at 1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum ConnectivityOutage {
     /// The network link from the first member to the second is blocked.
@@ -41,16 +44,18 @@ pub(crate) enum ConnectivityOutage {
 #[derive(Default)]
 pub(super) struct RaftMessageLog {
     sent: VecDeque<SentRaftMessage>,
-    /// Number of old messages evicted from `sent`.
+    /// Number of old raft messages that were dropped from `sent` to limit its size.
     evicted: u64,
-    /// Start and end times of each outage in microseconds, in chronological order. The last interval may still be open.
+    /// For each outage, the periods in which it was in effect, in chronological order. A period is a start time and an
+    /// end time in microseconds. The end time is `None` if the outage is still in effect.
     outages: BTreeMap<ConnectivityOutage, Vec<(u64, Option<u64>)>>,
 }
 
 struct SentRaftMessage {
     at_us: u64,
     arrived_us: Option<u64>,
-    /// Whether an injected fault dropped this individual message before it reached a connection.
+    /// Whether the simulator deliberately dropped this one message before it was written to a connection. This is false
+    /// for a message that was lost through an outage.
     is_dropped: bool,
     info: MessageInfo,
 }
@@ -81,7 +86,8 @@ impl RaftMessageLog {
         }
     }
 
-    /// Records the start of an outage, unless the outage is already active.
+    /// Records that `outage` begins to block raft messages at time `at_us`. Does nothing if the same outage is already
+    /// in effect.
     pub(super) fn start_outage(&mut self, at_us: u64, outage: ConnectivityOutage) {
         let times = self.outages.entry(outage).or_default();
         if times.last().is_none_or(|(_, end)| end.is_some()) {
@@ -100,8 +106,8 @@ impl RaftMessageLog {
         }
     }
 
-    /// Converts the recorded raft messages to history events. It returns at least one event even without messages, so
-    /// that the history shows that message recording was enabled.
+    /// Converts the recorded raft messages into events for the history. Returns at least one event even if no message
+    /// was sent, so that the history shows that the recording of messages was enabled.
     pub(super) fn to_events(&self, end_us: u64, members: &MembershipTracker) -> Vec<What> {
         let mut groups: Vec<record::Messages> = Vec::new();
         let mut group_indexes = BTreeMap::new();
@@ -177,7 +183,9 @@ impl RaftMessageLog {
         }
     }
 
-    /// Returns the earliest time at or after `at_us` at which the outage is active, if there is one.
+    /// Returns the first time, no earlier than `at_us`, at which `outage` is in effect. This is `at_us` itself if the
+    /// outage is in effect then, and otherwise the time at which it next begins. Returns `None` if it is not in effect
+    /// at any such time.
     fn first_active_time(&self, outage: ConnectivityOutage, at_us: u64) -> Option<u64> {
         let times = self.outages.get(&outage)?;
         let ended = times.partition_point(|(_, end)| end.is_some_and(|end| end < at_us));
@@ -201,7 +209,8 @@ mod tests {
         }
     }
 
-    /// Returns the outcome of an undelivered message from n1 to n2, sent 5 s into a 60 s run with the given outages.
+    /// Simulates a 60 s run with the given outages, in which member n1 sends a raft message to n2 after 5 s and the
+    /// message never arrives. Returns the outcome that is recorded for the message.
     fn undelivered_outcome(outages: &[(ConnectivityOutage, u64, u64)]) -> MessageEnd {
         let mut messages = RaftMessageLog::default();
         for (outage, begin, end) in outages {
@@ -212,7 +221,8 @@ mod tests {
         messages.delivery_outcome(&messages.sent[0], (1, 2), 60_000_000)
     }
 
-    /// Test case: outages with their start and end times, and the expected reason for the loss.
+    /// Test case for a lost raft message. The first element lists the outages, each with its start and end time. The
+    /// second is the reason that should be reported for the loss.
     type MessageLossCase = (&'static [(ConnectivityOutage, u64, u64)], &'static str);
 
     #[test]

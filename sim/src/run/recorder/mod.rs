@@ -53,14 +53,16 @@ pub(crate) struct RecordedRun {
     pub(crate) elapsed: Duration,
     /// Whether events were dropped because there were more than [`EVENTS_MAX`].
     pub(crate) overflowed: bool,
-    /// Call number and message for each step whose outcome differed from the scenario's expectation.
+    /// The calls whose outcome differed from what the scenario expects. Each element holds the call's number and a
+    /// message that describes the difference.
     pub(crate) unmet_expectations: Vec<(u64, String)>,
     /// Members that stopped unexpectedly, each with the reason and the error message.
     pub(crate) unexpected_stops: Vec<(u64, MemberStopReason, String)>,
     /// Raft votes cast by the members.
     pub(crate) votes: VoteTracker,
-    /// Client name and auth token of each lock or election call, keyed by call number. A member executes such a call as
-    /// several proposals, which are recorded with the same client and token.
+    /// The client name and auth token of each call to the Lock or Election service, keyed by call number. A member
+    /// executes such a call as several raft proposals. This map is used to record each proposal with the client and
+    /// token of the original call.
     lock_calls: BTreeMap<u64, (Text, Option<u64>)>,
     /// Current cluster membership.
     members: MembershipTracker,
@@ -76,8 +78,8 @@ impl HistoryRecorder {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Starts keeping a text line for every event that is added to the trace hash, so that two diverging runs can be
-    /// compared.
+    /// Starts keeping a readable trace, with one line of text for every event that is added to the trace hash.
+    /// Comparing the traces of two runs shows where they diverge.
     pub(crate) fn keep_trace(&self) {
         self.record().trace.keep_lines();
     }
@@ -87,8 +89,8 @@ impl HistoryRecorder {
         self.record().messages = Some(RaftMessageLog::default());
     }
 
-    /// Registers this recorder as the raft message observer of the current thread's simulation, if messages are being
-    /// recorded.
+    /// Starts passing the raft messages of the simulation on the current thread to this recorder. If the recording of
+    /// raft messages is not enabled, no messages are passed.
     pub(crate) fn observe_messages(&self) {
         let is_kept = self.record().messages.is_some();
         message_hooks::watch(is_kept.then(|| Box::new(self.clone()) as Box<dyn MessageObserver>));
@@ -109,7 +111,7 @@ impl HistoryRecorder {
         }
     }
 
-    /// Returns the recorded data and leaves an empty record in its place.
+    /// Moves all recorded data out of the recorder and returns it. The recorder is empty afterwards.
     pub(crate) fn take(&self) -> RecordedRun {
         std::mem::take(&mut *self.record())
     }
@@ -189,7 +191,8 @@ impl HistoryRecorder {
         index.unwrap_or(0)
     }
 
-    /// Adds numbers to the run's determinism hash (the trace hash) without recording an event in the history.
+    /// Adds `values` to the trace hash, which is compared between runs to detect nondeterminism. No event is recorded
+    /// in the history.
     pub(crate) fn add_to_trace(&self, values: &[u64]) {
         let mut record = self.record();
         for value in values {
@@ -367,8 +370,8 @@ impl Observer for MemberObserver {
     }
 }
 
-/// Converts a member's event about its raft log, a snapshot or a corruption check to a history event. Returns `None`
-/// for other kinds of event.
+/// Converts an event that a member reported into an event of the history. It handles only events about the raft log,
+/// about snapshots and about the member's check of its own state. Returns `None` for any other event.
 fn storage_event(
     member: u64,
     event: &ObservedEvent<'_>,
@@ -446,8 +449,9 @@ impl RecordedRun {
     }
 }
 
-/// Parses a call's `x-request-id`, as reported by a member, into the call's number. Returns `None` for an id that no
-/// simulated client assigned.
+/// Returns the number of the client call that has the `x-request-id` value `call`. Simulated clients send the call's
+/// number in that header, and members include it in the events that they report. Returns `None` if the id did not come
+/// from a simulated client.
 fn parse_call_number(call: &str) -> Option<u64> {
     // Renewals on one keep-alive stream have ids of the form `FIRST/POSITION`, and consecutive call numbers.
     let (first, position) = call.split_once('/').unwrap_or((call, "0"));
@@ -528,7 +532,8 @@ fn op_name(command: &Command) -> &'static str {
     }
 }
 
-/// Returns the lease that `op` expires, if `op` is a lease expiry.
+/// Returns the lease that `op` expires, in the form in which a history refers to it. Returns `None` if `op` is not a
+/// lease expiry.
 fn expired_lease(op: &state::Op) -> Option<Box<LeaseNote>> {
     match op {
         state::Op::LeaseExpire(lease, renewed_index) => Some(Box::new(LeaseNote {
@@ -539,8 +544,8 @@ fn expired_lease(op: &state::Op) -> Option<Box<LeaseNote>> {
     }
 }
 
-/// Returns the auth tokens that `op` refreshes or expires, in the form used in histories. The list is empty for other
-/// operations.
+/// Returns one `TokenNote` for each auth token that `op` refreshes or expires. A `TokenNote` is the way in which a
+/// history refers to a token. Returns an empty list if `op` is neither a token refresh nor a token expiry.
 fn token_notes(op: &state::Op) -> Vec<TokenNote> {
     let note = |key: &TokenKey, refresh_count| TokenNote {
         login_index: key.index,

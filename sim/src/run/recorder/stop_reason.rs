@@ -10,7 +10,8 @@ use gatehouse::storage::StorageError;
 pub(crate) enum MemberStopReason {
     /// The member's disk returned an I/O error.
     Disk,
-    /// The member's store is corrupt, or inconsistent with what its peers know about it.
+    /// The member's store (its database) is corrupt, or it contradicts what the peers know about the member. For
+    /// example, it lacks log entries that the member has acknowledged.
     Store,
     /// Any error that is not caused by the disk or the store.
     Other,

@@ -15,7 +15,8 @@ use xxhash_rust::xxh3::Xxh3Default;
 #[derive(Clone, Default)]
 pub(crate) struct TraceHasher {
     hash: Xxh3Default,
-    /// One text line per hashed input, kept on request to find where two traces diverge.
+    /// Readable form of the trace, with one line of text for each input to the hash. Comparing the lines of two runs
+    /// shows where the runs diverge. `None` unless `keep_lines` was called.
     lines: Option<Vec<String>>,
 }
 

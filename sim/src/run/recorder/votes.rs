@@ -7,9 +7,10 @@ use std::collections::BTreeMap;
 /// Tracks the latest raft vote of each member, to detect votes that are lost across a restart.
 #[derive(Default)]
 pub(crate) struct VoteTracker {
-    /// Term and candidate of the latest vote, keyed by member.
+    /// The latest raft vote that each member has sent, as a pair of term and candidate. The key is the member's number.
     sent: BTreeMap<u64, (u64, u64)>,
-    /// Description of the first vote that was missing from a member's disk after a restart.
+    /// Message that describes the first lost raft vote of the run, if any. A vote is lost if a member sent it, but did
+    /// not find it on disk after a restart.
     pub(crate) first_lost_vote: Option<String>,
 }
 

@@ -10,8 +10,8 @@ use tonic::Status;
 /// Maximum time to receive a complete request body.
 const READ_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Returns the maximum JSON body size for a given maximum request size. It allows for base64, which turns three bytes
-/// into four, and for field names.
+/// Returns the size limit for a JSON request body, given the size limit for the decoded request. The limit for the body
+/// is larger, because JSON contains field names and because base64 turns three bytes into four.
 pub(super) fn bytes_max(request_bytes_max: usize) -> usize {
     request_bytes_max.saturating_mul(2).saturating_add(64 << 10)
 }

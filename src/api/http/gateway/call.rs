@@ -16,7 +16,8 @@ const FORWARDED_HEADERS: [&str; 3] = ["authorization", "grpc-timeout", "x-reques
 /// removed from the name.
 const METADATA_PREFIX: &str = "grpc-metadata-";
 
-/// A gateway request to forward: the gRPC method, the services that implement it, and the client's metadata.
+/// A request to the JSON gateway that is ready to be forwarded as a gRPC call. It holds the gRPC method, the services
+/// that implement the method, and the client's metadata.
 pub(super) struct GatewayCall {
     pub(super) method: MethodDescriptor,
     pub(super) body_bytes_max: usize,
@@ -53,8 +54,8 @@ impl GatewayCall {
         }
     }
 
-    /// Returns the parts needed to send `message`: an in-process gRPC client, the request, the method's path and the
-    /// codec.
+    /// Returns everything that is needed to send `message` as a gRPC call. The four values are an in-process gRPC
+    /// client, the request, the path of the method, and the codec.
     pub(super) fn into_request<M>(
         self,
         message: M,

@@ -24,9 +24,11 @@ pub(super) fn from_json(
         .map_err(|error| Status::invalid_argument(error.to_string()))
 }
 
-/// Decodes a JSON body after removing unknown fields. The option of `prost-reflect` to skip unknown fields is not used,
-/// because it also maps a misspelt enum name to the enum's first value: a permission type `WRITEONLY` would become a
-/// read permission.
+/// Removes the unknown fields from a JSON body, then decodes the body.
+///
+/// `prost-reflect` has an option to skip unknown fields, but this function avoids it. With that option, a misspelt enum
+/// name is silently decoded as the enum's first value. For example, the permission type `WRITEONLY` would become a read
+/// permission.
 fn decode_known_fields(
     descriptor: MessageDescriptor,
     body: &[u8],
@@ -71,7 +73,8 @@ pub(super) fn to_json(message: &DynamicMessage, text: &mut Vec<u8>) -> Result<()
 /// An item of the request stream: a decoded request, or the error that prevented decoding it.
 pub(super) type DecodedRequest = Result<DynamicMessage, Status>;
 
-/// tonic codec that encodes the requests and decodes the responses of one RPC as dynamic messages.
+/// Codec for tonic that encodes the requests and decodes the responses of one RPC. It works on `DynamicMessage` values,
+/// whose protobuf type is known only at run time.
 #[derive(Clone)]
 pub(super) struct DynamicCodec {
     response_type: MessageDescriptor,

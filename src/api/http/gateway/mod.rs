@@ -27,7 +27,8 @@ use dispatch::dispatch_call;
 use http::{Method, StatusCode};
 use std::sync::Arc;
 
-/// State of the JSON gateway: the API and the gRPC services that requests are forwarded to.
+/// State of the JSON gateway. It holds the member's `Api`, and the gRPC services to which the gateway forwards
+/// requests.
 #[derive(Clone)]
 struct JsonGatewayState {
     api: Arc<Api>,

@@ -68,7 +68,7 @@ struct JsonObjectSplitter {
     /// Buffered input that has not been returned as an object yet.
     bytes: BytesMut,
     scanned: usize,
-    /// Number of braces that are currently open.
+    /// Current nesting depth in the JSON text: the number of `{` that have no matching `}` yet.
     depth: usize,
     in_string: bool,
     escaped: bool,

@@ -61,8 +61,8 @@ async fn start_stream(call: GatewayCall, body: Body) -> Result<JsonLineStream, S
     })
 }
 
-/// State for reading a stream of requests: the request reader, and the channel on which a read error is reported. The
-/// state is `None` after an error.
+/// State that is kept between two reads from a stream of JSON requests. It holds the reader, and a channel on which a
+/// read error is reported. It becomes `None` after an error.
 type RequestStreamState = Option<(RequestReader, oneshot::Sender<Status>)>;
 
 /// Returns the next request of the stream. If a request cannot be read, the call is aborted once the responses to

@@ -27,8 +27,10 @@ use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::protocol::{Role, WebSocketConfig};
 use tokio_tungstenite::tungstenite::{Message, Utf8Bytes};
 
-/// WebSocket subprotocol name that a web page lists first, followed by its auth token as a second name. Browsers
-/// require the server to accept one of the listed subprotocols, and the server accepts this one.
+/// Name of the WebSocket subprotocol that announces an auth token.
+///
+/// A web page sends its token in the list of requested subprotocols: this name comes first, and the token second.
+/// Browsers require the server to select one of the requested subprotocols, so the server selects this name.
 const BEARER: &str = "Bearer";
 
 /// Maximum number of received requests that are buffered until the call reads them.
@@ -79,8 +81,8 @@ fn accept_key(key: Option<&HeaderValue>) -> String {
     BASE64_STANDARD.encode(digest(&SHA1_FOR_LEGACY_USE_ONLY, &text))
 }
 
-/// Copies the auth token from the WebSocket subprotocol list to the `Authorization` header, where non-browser clients
-/// put it.
+/// Copies the auth token from the list of WebSocket subprotocols to the `Authorization` header. Browsers send the token
+/// in that list, while all other clients send it in the header.
 pub(super) fn with_token(mut headers: HeaderMap) -> HeaderMap {
     let token = protocols(&headers).find(|word| *word != BEARER);
     if let Some(token) = token.and_then(|token| HeaderValue::from_str(token).ok()) {
@@ -141,7 +143,8 @@ async fn send_responses(
     let _ = responses.close().await;
 }
 
-/// Forwards each WebSocket message to the call as a request, until the client disconnects.
+/// Reads messages from the WebSocket and passes each one to the gRPC call as a request, until the client disconnects.
+/// If `is_single_request` is set, only the first message is passed on.
 async fn forward_requests(
     mut requests: SplitStream<ServerWebSocket>,
     sender: mpsc::Sender<Result<Bytes, Infallible>>,

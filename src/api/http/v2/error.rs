@@ -16,12 +16,13 @@ use serde_json::json;
 pub(super) struct V2KeysError {
     code: u16,
     cause: String,
-    /// Index of the latest v2 change, or 0 if the request failed before the store was read.
+    /// etcd index of the latest change made through the v2 API. It is 0 if the request failed before the v2 data was
+    /// read.
     index: u64,
 }
 
-/// etcd's v2 error code for an empty `prevValue` parameter. It is the first of the codes for invalid request
-/// parameters.
+/// etcd's v2 error code for an empty `prevValue` parameter. This constant and the following ones are the codes for
+/// invalid request parameters.
 pub(super) const PREVIOUS_VALUE_REQUIRED: u16 = 201;
 pub(super) const TTL_NOT_A_NUMBER: u16 = 202;
 pub(super) const INDEX_NOT_A_NUMBER: u16 = 203;

@@ -41,7 +41,7 @@ pub(super) fn action_name(action: V2EventAction) -> &'static str {
     }
 }
 
-/// Encodes the result of a v2 GET request, a key or a directory tree, as JSON.
+/// Encodes the result of a v2 GET request as JSON. The result is either a single key or a directory tree.
 pub(super) fn get_result(api: &Api, tree: &NodeListing) -> Value {
     json!({ "action": "get", "node": listing(api, tree) })
 }

@@ -209,8 +209,9 @@ impl V2Handler {
     }
 }
 
-/// Parses an optional boolean parameter. If the value is invalid, the error message gives the parameter's name without
-/// quotes, as etcd does for some parameters.
+/// Parses an optional boolean parameter, like `FormParams::optional_bool`. The only difference is the error message for
+/// an invalid value, which has no quotes around the parameter's name. etcd words the error this way for some
+/// parameters.
 fn optional_bool_unquoted(form: &FormParams, name: &str) -> Result<Option<bool>, V2KeysError> {
     let invalid = |_| V2KeysError::new(INVALID_FIELD, format!("invalid value for {name}"));
     form.optional_bool(name).map_err(invalid)

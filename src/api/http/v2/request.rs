@@ -19,8 +19,8 @@ use std::sync::Arc;
 #[derive(Clone)]
 pub(super) struct V2Handler {
     pub(super) api: Arc<Api>,
-    /// Where permissions are checked: when the log entry is applied, or earlier on the member that receives the
-    /// request.
+    /// Selects where the permission for a v2 request is checked. The check happens either when the request's log entry
+    /// is applied, or earlier, on the member that receives the request.
     pub(super) auth: V2Auth,
 }
 
@@ -58,8 +58,8 @@ impl V2Handler {
     }
 }
 
-/// Extracts the client's credentials. A non-empty `Authorization` header is never treated as anonymous, even if it is
-/// malformed.
+/// Extracts the client's credentials from the request headers. A client that sends a non-empty `Authorization` header
+/// is never treated as anonymous, even if the header is malformed.
 fn parse_credentials(head: &Parts) -> V2Credentials {
     let authorization = head.headers.get(header::AUTHORIZATION);
     let Some(authorization) = authorization.filter(|authorization| !authorization.is_empty())

@@ -24,7 +24,7 @@ enum V2AuthRequestError {
     InvalidPath,
     /// The request body is invalid, for the given reason.
     InvalidBody(&'static str),
-    /// The service rejected the request or failed to execute it.
+    /// The v2 API's service layer rejected the request or failed to execute it.
     Service(V2Error),
 }
 
@@ -182,8 +182,8 @@ impl V2Handler {
         Ok(response::json(status, &encoded))
     }
 
-    /// Rejects a request with an invalid body. Administrators get the reason in `text`, and other callers get a
-    /// permission error.
+    /// Rejects a request whose body is invalid. If the caller is an administrator, the response gives `text` as the
+    /// reason. Any other caller gets a permission error instead.
     async fn reject_invalid_body(
         &self,
         context: &V2RequestContext,

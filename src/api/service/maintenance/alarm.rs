@@ -11,7 +11,8 @@ use crate::state::{Alarm, AlarmChange, ApplyError, AuthRequirement, MemberOp, Op
 use crate::wire::{alarm_from_pb, alarm_to_pb};
 
 impl Api {
-    /// Lists, activates or deactivates alarms. The response to a change contains the alarm that was changed.
+    /// Handles the Alarm RPC, which lists, activates or deactivates alarms. If the request changes an alarm, the
+    /// response contains that alarm.
     pub(in crate::api) async fn alarm(
         &self,
         call: &CallContext,
@@ -64,7 +65,8 @@ impl Api {
         Ok(pb::AlarmResponse { header, alarms })
     }
 
-    /// Rejects a write that would grow a store that has reached its quota, and raises the NOSPACE alarm.
+    /// Checks that the store has space for the write `op`. If the store has reached its quota and `op` would add data,
+    /// the write is rejected and the NOSPACE alarm is raised.
     ///
     /// # Errors
     /// Returns [`ApplyError::NoSpace`] if the write is rejected.
@@ -93,7 +95,7 @@ impl Api {
     }
 }
 
-/// Returns the active alarms of all members, optionally only those of one `kind`.
+/// Returns the active alarms of all members. If `kind` is set, only the alarms of that kind are returned.
 pub(super) fn active_alarms(view: &ReadView, kind: Option<Alarm>) -> Vec<pb::AlarmMember> {
     let alarms = view.state.alarms();
     alarms

@@ -32,7 +32,7 @@ impl Api {
     }
 }
 
-/// Whether `text` is `major.minor`, or a semantic version.
+/// Whether `text` is a version number. It may have the form `major.minor`, or it may be a full semantic version.
 fn is_version(text: &str) -> bool {
     let core = text.split(['-', '+']).next().unwrap_or_default();
     let numbers: Vec<&str> = core.split('.').collect();

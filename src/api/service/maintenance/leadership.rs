@@ -7,9 +7,11 @@ use crate::pb::etcdserverpb as pb;
 use crate::state::{AuthRequirement, MemberRole};
 
 impl Api {
-    /// Transfers leadership, and responds once this member sees the target as the leader. This member must be the
-    /// current leader. As in etcd (`server/etcdserver/api/v3rpc/maintenance.go`), the caller's permission is checked
-    /// first, and only then whether this member is the leader.
+    /// Handles the `MoveLeader` RPC, which transfers the raft leadership to another member. The response is sent once
+    /// this member sees the target as the leader.
+    ///
+    /// The RPC must be sent to the current leader. The client's permission is checked before this member checks that it
+    /// is the leader. etcd checks in the same order (`server/etcdserver/api/v3rpc/maintenance.go`).
     pub(in crate::api) async fn move_leader(
         &self,
         call: &CallContext,

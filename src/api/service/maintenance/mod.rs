@@ -19,20 +19,22 @@ use std::sync::Arc;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{Instant, sleep};
 
-/// Maximum number of backup bytes in one response message. Clients may not accept larger messages.
+/// Maximum number of backup bytes in one response message. The limit exists because some clients might reject larger
+/// messages.
 const CHUNK_BYTES: usize = 64 << 10;
 
-/// Time that a backup waits for a quorum while auth is disabled, in election timeouts. After that, the member backs up
-/// its local state.
+/// Number of election timeouts for which a backup request waits for a quorum. The limit applies only while auth is
+/// disabled. If no quorum responds in that time, the member makes the backup from its local state.
 const QUORUM_WAIT_ELECTIONS: u32 = 3;
 
 /// A backup that is being streamed to a client in chunks.
 pub(in crate::api) struct BackupChunks {
     header: pb::ResponseHeader,
-    /// The backup reader. It is `None` after a read error or the end of the backup.
+    /// Reader that produces the bytes of the backup. It is `None` once a read has failed or the whole backup has been
+    /// read.
     backup: Option<BackupStream>,
     background: Arc<BackgroundPool>,
-    /// This member's version, which is reported in each response.
+    /// Gatehouse version of this member. Each response reports the etcd release that this version implements.
     version: Version,
     /// Number of bytes not yet read from the backup.
     unread_bytes: u64,
@@ -77,12 +79,14 @@ impl Api {
         self.node.version()
     }
 
-    /// Returns the cluster version as known to this member. It is the newest version that all members support.
+    /// Returns the cluster version as this member knows it. The cluster version is the newest Gatehouse version that
+    /// all members support.
     pub(in crate::api) fn cluster_version(&self) -> Version {
         self.node.view().state.version()
     }
 
-    /// Returns the member's status. It does not wait for a ReadIndex, because it must work without a leader.
+    /// Handles the Status RPC, which returns this member's status. The method makes no ReadIndex request, because the
+    /// RPC must also work while the cluster has no leader.
     pub(in crate::api) async fn status(
         &self,
         call: &CallContext,
@@ -127,8 +131,8 @@ impl Api {
         })
     }
 
-    /// Waits for a ReadIndex, then checks that the caller meets the requirement `gate`. Returns the read view (the
-    /// state at one applied index) against which the check was made.
+    /// Checks that the client has the permission that `gate` requires. The check is linearizable, because the method
+    /// first waits for a ReadIndex. Returns the snapshot of the state against which the permission was checked.
     async fn authorise_admin(
         &self,
         call: &CallContext,
@@ -141,8 +145,8 @@ impl Api {
         Ok(view)
     }
 
-    /// Defragments this member's store and responds when that is complete. As in etcd, it affects only this member,
-    /// which serves no requests in the meantime.
+    /// Defragments this member's store, and responds when the defragmentation is complete. As in etcd, the other
+    /// members are not defragmented. This member serves no requests while it defragments.
     pub(in crate::api) async fn defragment(
         &self,
         call: &CallContext,
@@ -158,7 +162,8 @@ impl Api {
         Ok(pb::DefragmentResponse { header: None })
     }
 
-    /// Starts streaming a backup of the state at one applied index. A new cluster can be restored from it.
+    /// Handles the Snapshot RPC, which streams a backup of the member's state at one applied index. A new cluster can
+    /// be restored from the backup.
     pub(in crate::api) async fn snapshot(
         &self,
         call: &CallContext,
@@ -171,8 +176,11 @@ impl Api {
         }
     }
 
-    /// Makes one attempt to start a backup. Returns `None` if auth was enabled after the permission check. The caller
-    /// must then try again, so that the permission is checked with a quorum read.
+    /// Makes one attempt to start a backup.
+    ///
+    /// While auth is disabled, the permission for a backup may be checked against stale local state. If auth turns out
+    /// to have been enabled since that check, the method returns `None`. It must then be called again, and the next
+    /// attempt checks the permission with a quorum read.
     async fn try_snapshot(&self, call: &CallContext) -> Result<Option<BackupChunks>, ApiError> {
         let view = self.view_for_backup(call).await?;
         let ResolvedCaller { caller, view } = self.resolve(call, view).await?;
@@ -200,11 +208,13 @@ impl Api {
         }))
     }
 
-    /// Returns the read view (the state at one applied index) against which the permission for a backup is checked.
+    /// Returns the snapshot of the state against which a client's permission to take a backup is checked.
     ///
-    /// While auth is disabled, any client may read the local state, so the remaining members can still provide a backup
-    /// after the cluster has lost its quorum. While auth is enabled, only a quorum read can confirm that the caller's
-    /// credential is still valid.
+    /// While auth is disabled, the member's local state is sufficient, because every client may read it. The surviving
+    /// members can therefore still provide a backup after the cluster has lost its quorum.
+    ///
+    /// While auth is enabled, the snapshot comes from a quorum read. Only a quorum read can confirm that the client's
+    /// credentials are still valid.
     async fn view_for_backup(&self, call: &CallContext) -> Result<Arc<ReadView>, ApiError> {
         let local = self.node.view();
         if local.state.auth_enabled() {
@@ -227,8 +237,9 @@ impl Api {
         }
     }
 
-    /// Returns a single hash of the key-value data and the auth state, for comparing members. It is not comparable with
-    /// etcd's hash.
+    /// Handles the Hash RPC. Returns a single hash that covers both the key-value data and the auth state. Clients use
+    /// it to check that Gatehouse members have the same data. The hash cannot be compared with one that etcd has
+    /// computed.
     pub(in crate::api) async fn hash(
         &self,
         call: &CallContext,
@@ -244,8 +255,8 @@ impl Api {
         })
     }
 
-    /// Returns hashes of the key-value data and the auth state, all computed at one applied index, for comparing
-    /// members.
+    /// Handles the HashKV RPC. Returns one hash of the key-value data and one hash of the auth state, both computed at
+    /// the same applied index. Clients use the hashes to check that members have the same data.
     pub(in crate::api) async fn hash_kv(
         &self,
         call: &CallContext,

@@ -12,7 +12,8 @@ use super::Api;
 use crate::metrics::MetricsPage;
 
 impl Api {
-    /// Renders all metrics in the Prometheus text format. It never waits, so it also works without a leader.
+    /// Renders all metrics in the Prometheus text format. The method never waits for other members, so it also works
+    /// while the cluster has no leader.
     pub(in crate::api) fn metrics(&self) -> String {
         let mut page = MetricsPage::default();
         self.add_server_metrics(&mut page);

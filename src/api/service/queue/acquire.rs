@@ -17,42 +17,47 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};
 
-/// TTL in seconds of the lease that the server grants when a Lock or Campaign request has no lease. The value is the
-/// same as in etcd. The server renews this lease only while the call waits.
+/// TTL, in seconds, of an implicit lease. The server grants such a lease itself when a Lock or Campaign request does
+/// not name a lease. etcd uses the same TTL. The server renews the lease only while the request is still waiting for
+/// the lock or the election.
 const IMPLICIT_LEASE_TTL: i64 = 60;
 
-/// Interval at which a waiting Lock or Campaign call renews the lease that the server granted because the request had
-/// none.
+/// Interval at which the server renews an implicit lease. The server grants such a lease itself when a Lock or Campaign
+/// request does not name a lease, and it renews the lease while the request waits.
 const IMPLICIT_LEASE_RENEW_INTERVAL: Duration = Duration::from_secs(20);
 
 /// A request to acquire a lock or to campaign in an election.
 pub(super) struct AcquireRequest {
     /// Name of the lock or election.
     pub(super) name: Bytes,
-    /// Value to store in the client's queue key.
+    /// Value to store under the key that represents the client in the queue of the lock or election.
     pub(super) value: Bytes,
-    /// Lease to attach the key to, or 0 to have the server grant one.
+    /// Id of the lease to which the client's key in the lock queue is attached. If it is 0, the server grants a new
+    /// lease for that key.
     pub(super) lease: i64,
 }
 
-/// A lock that a client holds, or an election that it has won, identified by the client's key and that key's lease.
+/// Result of a successful Lock or Campaign call. It names the key that holds the lock or the leadership of the
+/// election, and the lease that the key is attached to.
 pub(super) struct AcquiredLock {
     pub(super) header: ResponseHeader,
     pub(super) key: Bytes,
-    /// Revision at which the key was created.
+    /// Revision at which the key that holds the lock was created.
     pub(super) create_revision: i64,
     pub(super) lease: i64,
 }
 
-/// Message from the task that waits for a lock to the RPC handler: the result, and a channel on which the handler
-/// confirms receipt. If the client has just disconnected, the channel is dropped without a confirmation.
+/// Reply that the background task which waits for a lock sends to the handler of the client's RPC.
+///
+/// The reply holds the result of the wait, and a channel on which the handler confirms that it has received the result.
+/// If the client has disconnected in the meantime, that channel is dropped without a confirmation.
 struct AcquireReply {
     result: Result<AcquiredLock, ApiError>,
     receipt: oneshot::Sender<()>,
 }
 
-/// Sends the result of a lock wait to the RPC handler and returns whether the handler received it. Returns false if the
-/// client has disconnected.
+/// Sends `result`, the outcome of waiting for a lock, to the handler of the client's RPC. Returns true if the handler
+/// received the result, and false if the client has disconnected.
 async fn send_reply(
     reply: oneshot::Sender<AcquireReply>,
     result: Result<AcquiredLock, ApiError>,
@@ -63,7 +68,7 @@ async fn send_reply(
     confirmed.await.is_ok()
 }
 
-/// Background task that waits in a lock or election queue on behalf of one call.
+/// Background task that waits for a lock, or for the leadership of an election, on behalf of one client call.
 struct AcquireTask {
     api: Arc<Api>,
     call: CallContext,
@@ -72,13 +77,13 @@ struct AcquireTask {
 }
 
 impl Api {
-    /// Waits until the caller holds the lock or leads the election. The wait has no deadline and ends if the client
-    /// disconnects.
+    /// Waits until the client holds the lock, or until it has won the election. The wait has no deadline, but it ends
+    /// if the client disconnects.
     ///
     /// # Errors
-    /// Returns any error from the transaction that joins the queue, or [`LockOrElectionError::SessionExpired`] if the key is
-    /// deleted during the wait. Returns the error from [`crate::state::State::permit_waiting`] if the caller loses its
-    /// permission.
+    /// - Returns any error of the transaction that adds the client's key to the queue of waiting clients.
+    /// - Returns [`LockOrElectionError::SessionExpired`] if that key is deleted during the wait.
+    /// - Returns the error of [`crate::state::State::permit_waiting`] if the client loses its permission.
     pub(super) async fn acquire(
         self: &Arc<Self>,
         call: &CallContext,
@@ -154,8 +159,11 @@ impl AcquireTask {
         Ok(self.api.lease_grant(&self.call, request).await?.id)
     }
 
-    /// Waits until `entry` is first in the lock's queue and sends the result to the RPC handler. Returns true if the
-    /// client did not get the lock; `entry` must then be removed from the queue.
+    /// Waits until `entry` is first in the queue of clients that wait for the lock. Then sends the result to the
+    /// handler of the client's RPC.
+    ///
+    /// Returns true if cleanup is needed, because the client did not get the lock. The caller must then remove `entry`
+    /// from the queue.
     async fn wait_and_reply(
         &self,
         entry: &QueueEntry,
@@ -185,7 +193,8 @@ impl AcquireTask {
         !send_reply(reply, result).await || has_failed
     }
 
-    /// Waits until `entry` is first in the lock's queue, and confirms that with a linearizable read.
+    /// Waits until `entry` is first in the queue of clients that wait for the lock. Because the local state may be
+    /// stale, the position is then confirmed with a linearizable read.
     async fn wait_until_first(&self, entry: &QueueEntry) -> Result<ResponseHeader, ApiError> {
         let api = &self.api;
         loop {
@@ -210,7 +219,8 @@ impl AcquireTask {
         }
     }
 
-    /// Waits until the entry is first in the queue according to this member's local state.
+    /// Waits until `entry` is first in the queue of clients that wait for the lock. Only this member's local state is
+    /// consulted, so the result may be stale.
     async fn wait_until_first_locally(&self, entry: &QueueEntry) -> Result<(), ApiError> {
         loop {
             // Each iteration opens new watches before it reads the queue. It therefore misses no change and does not
@@ -243,8 +253,9 @@ impl AcquireTask {
         }
     }
 
-    /// Keeps renewing the lease that the server granted for this lock wait, if any. Renewal continues even if the
-    /// client's token becomes invalid.
+    /// Renews the lease `granted` periodically and never returns. `granted` is the lease that the server created
+    /// because the client's lock request named none. If it is `None`, nothing is renewed. The renewals continue even if
+    /// the client's auth token becomes invalid.
     async fn renew(&self, granted: Option<i64>) -> Infallible {
         let Some(lease) = granted else {
             return pending().await;

@@ -4,11 +4,12 @@ use crate::pb::mvccpb::{Event, KeyValue, event::EventType};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 
-/// Tracks the candidates of an election, indexed by key, and the leader that was last reported to an `Observe` client.
+/// The candidates of one election in etcd's Election service, indexed by their keys. The type also remembers which
+/// leader was last reported to the client that observes the election.
 #[derive(Default)]
 pub(super) struct ElectionCandidates {
     keys: BTreeMap<Bytes, KeyValue>,
-    /// Key and mod revision of the leader that was last reported.
+    /// Key and mod revision of the election leader that was most recently reported to the observing client.
     last_reported: Option<(Bytes, i64)>,
 }
 
@@ -21,8 +22,11 @@ impl ElectionCandidates {
         }
     }
 
-    /// Updates the candidates from watch events, which must be in order and cover whole revisions. Returns the leader's
-    /// key-value pair for each change of leader and each newly proclaimed value, in order.
+    /// Updates the set of election candidates from watch `events`. The events must be in revision order, and the events
+    /// of one revision must not be split across calls.
+    ///
+    /// Returns the updates to report, in order. There is one update each time the election gets a new leader or the
+    /// leader proclaims a new value. Each update is the leader's key-value pair.
     pub(super) fn apply_events(&mut self, events: Vec<Event>) -> Vec<KeyValue> {
         let mut updates = Vec::new();
         let mut events = events.into_iter().peekable();
@@ -43,8 +47,9 @@ impl ElectionCandidates {
         updates
     }
 
-    /// Returns the election's current leader and remembers that it has been reported. Returns `None` if there is no
-    /// leader, or if the same leader and value were already reported.
+    /// Returns the key-value pair of the election's current leader, and marks it as reported to the observing client.
+    /// Returns `None` if the election has no leader. Also returns `None` if the same leader has already been reported
+    /// with the same value.
     pub(super) fn take_leader_update(&mut self) -> Option<KeyValue> {
         let leader = self.keys.values().min_by_key(|kv| kv.create_revision)?;
         let reported = Some((leader.key.clone(), leader.mod_revision));

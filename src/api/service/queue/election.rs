@@ -65,7 +65,8 @@ impl Api {
         Ok(pb::ProclaimResponse { header })
     }
 
-    /// Gives up leadership of an election. It also succeeds, without effect, if the caller is no longer the leader.
+    /// Handles the Resign RPC of etcd's Election service, with which a client gives up the leadership of an election.
+    /// If the client is no longer the leader, the call succeeds but has no effect.
     pub(in crate::api) async fn resign(
         &self,
         call: &CallContext,
@@ -105,8 +106,9 @@ impl Api {
         })
     }
 
-    /// Executes `op` only if `leader` still leads the election, that is, if its key still has the same create revision.
-    /// The returned flag is whether `op` was executed.
+    /// Executes `op` only if `leader` is still the leader of its election in etcd's Election service. That is the case
+    /// if the leader's key still exists with the same create revision. The boolean in the result is true if `op` was
+    /// executed.
     async fn execute_if_leader(
         &self,
         call: &CallContext,

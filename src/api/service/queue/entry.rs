@@ -14,29 +14,32 @@ use crate::state::{
 use bytes::Bytes;
 use tokio::time::{Instant, sleep};
 
-/// A client's entry in a lock or election queue, represented by one key.
+/// One client's entry in the queue of clients that wait for a lock or for the leadership of an election. The entry is
+/// stored as one key.
 pub(super) struct QueueEntry {
-    /// Key range of the whole queue.
+    /// Range of keys that holds all entries of the queue that this entry belongs to.
     pub(super) queue_range: RawRange,
     pub(super) key: Bytes,
-    /// Revision at which the key was created.
+    /// Revision at which the key of this queue entry was created.
     pub(super) create_revision: i64,
-    /// Revision at which the current Lock or Campaign call wrote the key. It is `None` if the same lease already held
-    /// the lock, in which case the call must not delete the key.
+    /// Revision at which the current Lock or Campaign call wrote this entry's key.
+    ///
+    /// The field is `None` if an earlier call with the same lease already held the lock. The key then belongs to that
+    /// earlier call, so the current call must not delete it.
     written_revision: Option<i64>,
 }
 
-/// Position of an entry in a lock or election queue.
+/// Position of one client's entry in the queue of clients that wait for a lock or for the leadership of an election.
 pub(super) enum QueuePosition {
-    /// The entry is first, so its owner holds the lock or leads the election.
+    /// The entry is first in the queue. Its client therefore holds the lock, or is the leader of the election.
     First,
-    /// The entry waits directly behind the given key.
+    /// The entry is still waiting. The field is the key of the entry that is directly ahead of it in the queue.
     After(Bytes),
-    /// The entry's key has been deleted.
+    /// The entry is no longer in the queue, because its key has been deleted.
     Deleted,
 }
 
-/// Returns the key range that holds all entries of the lock or election `name`.
+/// Returns the range of keys that stores the queue of waiting clients for the lock or election called `name`.
 pub(super) fn queue_range(name: &[u8]) -> RawRange {
     RawRange {
         key: [name, b"/"].concat().into(),
@@ -45,7 +48,8 @@ pub(super) fn queue_range(name: &[u8]) -> RawRange {
     }
 }
 
-/// Returns the queue key for a lease. The lease id is formatted like Go's `%x`.
+/// Returns the key that represents the client with this `lease` in the queue of a lock or election. The key is the
+/// queue's prefix followed by the lease id in hexadecimal, formatted like Go's `%x`.
 fn entry_key(queue: &RawRange, lease: i64) -> Bytes {
     let sign = if lease < 0 { "-" } else { "" };
     let id = format!("{sign}{:x}", lease.unsigned_abs());
@@ -62,8 +66,8 @@ pub(super) fn created_at(key: &Bytes, revision: i64) -> Compare {
 }
 
 impl QueueEntry {
-    /// Returns this entry's position in its lock or election queue. No permission is checked, because a caller that may
-    /// wait in a queue may also read it.
+    /// Returns the position of this entry in the queue of its lock or election. The method checks no permission,
+    /// because a client that is allowed to wait in a queue is also allowed to read the queue.
     ///
     /// # Errors
     /// Returns an error if reading from the store fails.
@@ -92,14 +96,16 @@ impl QueueEntry {
 }
 
 impl Api {
-    /// Adds an entry for `lease` to a lock or election queue, or reuses the lease's existing entry. Returns the entry,
-    /// and also the response header if the entry is first in the queue.
+    /// Adds a client to the queue of a lock or election. The client's entry is identified by its `lease`. If the queue
+    /// already has an entry for that lease, the entry is reused.
     ///
-    /// The entry's key is rewritten even if it exists. An earlier call of the same client may be about to delete the
-    /// key, and the new write cancels that deletion.
+    /// Returns the entry. If the entry is first in the queue, the response header is returned as well.
+    ///
+    /// The entry's key is written even if it already exists. An earlier call from the same client may be about to
+    /// delete the key, and the new write prevents that deletion.
     ///
     /// # Errors
-    /// Returns any error from the underlying transaction.
+    /// Returns any error of the transaction that writes the key.
     pub(super) async fn join_queue(
         &self,
         call: &CallContext,
@@ -152,9 +158,11 @@ impl Api {
         Ok((entry, is_first.then_some(header)))
     }
 
-    /// Deletes the queue entry of a client that has stopped waiting for a lock or election, unless a later call has
-    /// reused the entry. Retries until the deletion is applied or rejected, because a leftover entry would block later
-    /// waiters until its lease expires.
+    /// Removes a client's `entry` from the queue of a lock or election, after the client has stopped waiting. The entry
+    /// is kept if a later call has reused it.
+    ///
+    /// The deletion is retried until it is applied or rejected. An entry that was left behind would block the clients
+    /// behind it until the entry's lease expired.
     pub(super) async fn leave_queue(
         &self,
         call: &CallContext,
@@ -187,9 +195,12 @@ impl Api {
         .await;
     }
 
-    /// Proposes `op` repeatedly until it is applied or definitely rejected. Before each attempt, the `caller` closure
-    /// computes the identity to propose as from the member's current state. `call` is the client call that `op` belongs
-    /// to, or `None` for an internal operation.
+    /// Proposes `op` again and again, until `op` is applied or definitely rejected.
+    ///
+    /// Each attempt is made on behalf of the user that the `caller` closure returns. The closure is called before each
+    /// attempt, with the member's current state.
+    ///
+    /// `call` is the client request that caused `op`. It is `None` if the server proposes `op` on its own behalf.
     pub(super) async fn propose_until_applied(
         &self,
         call: Option<&CallContext>,
@@ -212,7 +223,8 @@ impl Api {
         }
     }
 
-    /// Proposes `op` with a fresh deadline, for work that no client is waiting for.
+    /// Proposes `op` as background work, for which no client is waiting. The proposal gets a new deadline of its own
+    /// instead of the deadline of `call`.
     pub(super) async fn propose_detached(
         &self,
         call: Option<&CallContext>,

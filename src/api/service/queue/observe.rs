@@ -21,7 +21,8 @@ use watch_request::RequestUnion;
 type WatchRequestStream = Pin<Box<dyn Stream<Item = Option<WatchRequest>> + Send>>;
 type CallFactory = Box<dyn Fn(&Api) -> CallContext + Send>;
 
-/// State of one `Observe` stream: a watch on the election's keys and the leader updates to send.
+/// Server-side state of one `Observe` stream of etcd's Election service. It holds a watch on the keys of the election,
+/// and the leader updates that have not been sent to the client yet.
 pub(in crate::api) struct ElectionObserver {
     watch: WatchSession<WatchRequestStream, CallFactory>,
     candidates: ElectionCandidates,
@@ -31,7 +32,8 @@ pub(in crate::api) struct ElectionObserver {
 }
 
 impl Api {
-    /// Starts observing an election. It uses an ordinary watch, so the stream ends if the client loses its permission.
+    /// Handles the `Observe` RPC of etcd's Election service, which streams the changes of an election's leader. The
+    /// stream is built on an ordinary watch, so it ends if the client loses the permission to read the election's keys.
     ///
     /// # Errors
     /// Returns any error from [`Api::range`].
@@ -72,7 +74,8 @@ impl Api {
 }
 
 impl ElectionObserver {
-    /// Returns the next leader update: a new leader, or a new value from the current one.
+    /// Returns the next response for an `Observe` stream of etcd's Election service. A response is due when the
+    /// election has a new leader, or when its current leader proclaims a new value.
     ///
     /// # Errors
     /// Returns an error if the underlying watch fails or is cancelled.

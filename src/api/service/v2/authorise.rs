@@ -11,9 +11,12 @@ use crate::state::v2::{
 use std::sync::Arc;
 
 impl Api {
-    /// Authorises a v2 write on the member that received it. Returns a command that the state machine executes without
-    /// further permission checks. For a change to users, roles or the auth setting, it also returns the response for
-    /// the client.
+    /// Checks the permissions for a v2 write on the member that received the request, before the write is proposed.
+    ///
+    /// Returns the command to propose. The state machine executes that command without checking permissions again.
+    ///
+    /// If the write changes users or roles, or enables or disables auth, the method also returns the response to send
+    /// to the client.
     pub(super) async fn v2_authorise_on_receiver(
         &self,
         context: &V2RequestContext,
@@ -51,9 +54,11 @@ impl Api {
         Ok((preauthorised(Op::Store(plan.writes)), Some(plan.answer)))
     }
 
-    /// Authorises a v2 read. Returns the caller's identity and the state snapshot to read from. In the
-    /// `V2Auth::Receiver` mode, the returned identity is marked as already authorised, so later permission checks
-    /// always succeed.
+    /// Checks that the client may read the v2 keys in `scope`. Returns the client's identity, and the snapshot of the
+    /// state from which the keys must be read.
+    ///
+    /// In the `V2Auth::Receiver` mode, this is the only permission check. The returned identity is then a special value
+    /// that passes every later check.
     pub(super) async fn v2_authorise_read(
         &self,
         context: &V2RequestContext,

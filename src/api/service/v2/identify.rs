@@ -7,8 +7,8 @@ use crate::state::v2::{Caller, V2Rejection};
 use crate::window::{self, DelayWindow};
 
 impl Api {
-    /// Identifies the caller of a v2 request from the users in the state snapshot `view`. A password is verified only
-    /// while v2 auth is enabled.
+    /// Determines which user is making a v2 request. The request's credentials are compared with the users in `view`, a
+    /// snapshot of the state. If v2 auth is disabled, a password in the request is not verified.
     ///
     /// # Errors
     /// Returns [`V2Rejection::Denied`] if the credentials are wrong or malformed, and [`V2Error::Failed`] if the password

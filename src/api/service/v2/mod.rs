@@ -30,12 +30,12 @@ pub(in crate::api) use request::{V2Credentials, V2Error, V2RequestContext, V2Res
 use std::sync::Arc;
 use tokio::time::Instant;
 
-/// Maximum size of a v2 request body in bytes, unless `--max-request-bytes` is larger. etcd uses the same value, and
-/// has no other size limit for v2 requests.
+/// Default limit on the size of a v2 request body, in bytes. If `--max-request-bytes` is larger, that flag is the limit
+/// instead. etcd has the same limit of 10 MiB, and does not limit the size of v2 requests in any other way.
 const BODY_BYTES_MAX: usize = 10 << 20;
 
-/// Maximum number of attempts for one v2 request. A request is retried if the user's password changes after it was
-/// verified and before the request is applied.
+/// Maximum number of attempts for one v2 request. A request needs another attempt if the user's password is changed at
+/// a particular moment: after the member has verified the password, but before the request is applied.
 const ATTEMPTS_MAX: usize = 8;
 
 impl Api {
@@ -59,8 +59,11 @@ impl Api {
         Instant::now() + self.node.config().request_timeout()
     }
 
-    /// Writes or deletes a v2 key. Returns the change event, whether the client may see the previous value, and the v2
-    /// index, raft index and raft term for the response headers.
+    /// Writes or deletes a key through the v2 API. Returns three values:
+    ///
+    /// - the event that describes the change,
+    /// - whether the client is allowed to see the key's previous value,
+    /// - the v2 index, the raft index and the raft term, which go into the response headers.
     pub(in crate::api) async fn v2_write(
         &self,
         context: &V2RequestContext,
@@ -74,7 +77,7 @@ impl Api {
         }
     }
 
-    /// Changes v2 users or roles, or enables or disables v2 auth.
+    /// Changes the auth state of the v2 API. `change` either modifies a user or a role, or enables or disables auth.
     pub(in crate::api) async fn v2_change_auth(
         &self,
         context: &V2RequestContext,
@@ -86,8 +89,10 @@ impl Api {
         }
     }
 
-    /// Reads a v2 key or directory. `quorum` requests a linearizable read. The flag matters only in the
-    /// `V2Auth::Receiver` mode, because all reads are linearizable in the `V2Auth::Apply` mode.
+    /// Reads a key or a directory through the v2 API.
+    ///
+    /// If `quorum` is true, the read is linearizable. `quorum` makes a difference only in the `V2Auth::Receiver` mode,
+    /// because every read is linearizable in the `V2Auth::Apply` mode.
     pub(in crate::api) async fn v2_read(
         &self,
         context: &V2RequestContext,
@@ -108,7 +113,8 @@ impl Api {
         Ok((tree?, V2ResponseIndexes::of(&view)))
     }
 
-    /// Identifies the caller and runs a read of v2 users or roles, which only administrators may see.
+    /// Reads users or roles of the v2 API, which only administrators may see. The method first identifies the client.
+    /// It then calls the closure `read` with the v2 state and the client's identity.
     pub(in crate::api) async fn v2_read_auth_state<T>(
         &self,
         context: &V2RequestContext,
@@ -130,7 +136,8 @@ impl Api {
         BODY_BYTES_MAX.max(self.node.config().max_request_bytes)
     }
 
-    /// Returns the counters of v2 operations since the member started, each under the name that etcd uses for it.
+    /// Returns how many v2 operations of each kind have happened since the member started. Each count is paired with
+    /// the name that etcd uses for it, such as `setsSuccess`.
     pub(in crate::api) fn v2_store_stats(&self) -> Vec<(String, u64)> {
         self.node.metrics().entries.v2.named_values()
     }
@@ -142,7 +149,8 @@ impl Api {
         members.map(|(id, member)| (id, member.clone())).collect()
     }
 
-    /// Returns the id of the leader (0 if unknown) and the id of this member.
+    /// Returns two member ids: first the id of the leader, then the id of this member. The leader's id is 0 if no
+    /// leader is known.
     pub(in crate::api) fn v2_leader(&self) -> (u64, u64) {
         (self.node.status().leader, self.node.member_id())
     }
@@ -155,7 +163,7 @@ impl Api {
         Ok(self.v2_view(context).await?.state.v2().auth_enabled())
     }
 
-    /// Hashes a password for storage.
+    /// Computes the hash under which the password of a v2 user is stored.
     pub(in crate::api) async fn v2_hash_password(
         &self,
         context: &V2RequestContext,
@@ -165,14 +173,16 @@ impl Api {
         Ok(self.passwords.hash(password, context.deadline).await?)
     }
 
-    /// Returns the expiry time for a TTL that starts now, in nanoseconds since the Unix epoch.
+    /// Returns the time at which a key expires if its TTL of `ttl_secs` seconds starts now. The result is in
+    /// nanoseconds since the Unix epoch.
     pub(in crate::api) fn v2_expiry_time(&self, ttl_secs: u64) -> i64 {
         let ttl = i64::try_from(ttl_secs).unwrap_or(i64::MAX);
         let now = self.clock.unix_nanos();
         now.saturating_add(ttl.saturating_mul(1_000_000_000))
     }
 
-    /// Returns the seconds left until an expiry time, rounded up, and that time in RFC 3339 format.
+    /// Describes the expiry time `expiry` in two ways. The first result is the number of seconds until then, rounded
+    /// up. The second result is `expiry` in RFC 3339 format.
     pub(in crate::api) fn v2_time_left(&self, expiry: i64) -> (i64, String) {
         let left = expiry.saturating_sub(self.clock.unix_nanos());
         (
@@ -181,8 +191,9 @@ impl Api {
         )
     }
 
-    /// Returns the state snapshot that a v2 request reads from. It is linearizable in the `V2Auth::Apply` mode, and is
-    /// the member's current local state in the `V2Auth::Receiver` mode.
+    /// Returns the snapshot of the state that a v2 request reads from. In the `V2Auth::Apply` mode, the method first
+    /// waits for a ReadIndex, so the read is linearizable. In the `V2Auth::Receiver` mode, it returns the member's
+    /// local state, which may be stale.
     async fn v2_view(&self, context: &V2RequestContext) -> Result<Arc<ReadView>, V2Error> {
         match context.auth {
             V2Auth::Apply => Ok(self.node.barrier(context.deadline).await?),

@@ -8,11 +8,12 @@ use crate::state::v2::V2Auth;
 use crate::state::v2::V2Rejection;
 use tokio::time::Instant;
 
-/// Credentials that a client sends with a v2 request. It has no `Debug` because it holds a password.
+/// Credentials that a client sends with a v2 request. The type does not implement `Debug`, because it can hold a
+/// password.
 pub(in crate::api) enum V2Credentials {
     /// The client sent no credentials.
     Anonymous,
-    /// The client has a certificate with this CN.
+    /// The client presented a TLS certificate. The field is the common name (CN) of that certificate.
     Certificate(String),
     /// The client sent a user name and a password.
     Password(UserName, PlainPassword),
@@ -22,12 +23,12 @@ pub(in crate::api) enum V2Credentials {
 
 /// Context of one v2 request: authorisation mode, credentials, request id and deadline.
 pub(in crate::api) struct V2RequestContext {
-    /// Authorisation mode: whether permissions are checked when the log entry is applied, or on the member that
-    /// receives the request.
+    /// Selects when the permissions of the request are checked. They are checked either when the request's log entry is
+    /// applied, or earlier, by the member that receives the request.
     pub(in crate::api) auth: V2Auth,
     /// The credentials that the client sent.
     pub(in crate::api) credentials: V2Credentials,
-    /// The client's `x-request-id`, or an empty string.
+    /// Value of the request's `x-request-id` header, or an empty string if the client sent none.
     pub(in crate::api) id: String,
     /// Time at which the request fails with a timeout.
     pub(in crate::api) deadline: Instant,
@@ -39,7 +40,7 @@ pub(in crate::api) enum V2Error {
     /// The v2 state machine rejected the request.
     #[error(transparent)]
     Refused(#[from] V2Rejection),
-    /// The request could not be completed, for example because of a timeout or a missing leader.
+    /// The request could not be completed, for example because it timed out or because the cluster has no leader.
     #[error(transparent)]
     Failed(ApiError),
 }
@@ -53,9 +54,10 @@ impl<E: Into<ApiError>> From<E> for V2Error {
 /// The v2 index, raft index and raft term that a v2 response reports in its headers.
 #[derive(Clone, Copy, Debug)]
 pub(in crate::api) struct V2ResponseIndexes {
-    /// Index of the latest v2 change that the response reflects.
+    /// Value of the v2 API's change counter at the latest change that the response reflects.
     pub(in crate::api) index: u64,
-    /// Index of the raft log entry at which the request was served.
+    /// Raft log index at which the request was served. For a write, this is the index of its log entry. For a read, it
+    /// is the member's applied index.
     pub(in crate::api) raft_index: u64,
     /// Raft term in which the request was served.
     pub(in crate::api) raft_term: u64,

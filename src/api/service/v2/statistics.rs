@@ -21,11 +21,12 @@ pub(in crate::api) struct V2SelfStats {
 
 /// Statistics about one follower, for `/v2/stats/leader`.
 pub(in crate::api) struct V2FollowerStats {
-    /// Statistics of the heartbeat round-trip time in milliseconds, as pairs of etcd's field name and value.
+    /// Statistics of the round-trip time of heartbeats to the follower. Each pair holds the name that etcd uses for a
+    /// statistic, such as `average`, and its value in milliseconds.
     pub(in crate::api) latency: [(&'static str, f64); 5],
     /// Number of heartbeats that the follower has answered.
     pub(in crate::api) answered: u64,
-    /// Number of messages to the follower that were dropped.
+    /// Number of raft messages for the follower that were dropped.
     pub(in crate::api) lost: u64,
 }
 

@@ -11,17 +11,19 @@ use crate::state::v2::{Caller, V2KeyEvent, V2KeyScope};
 /// An open watch of the v2 API.
 pub(in crate::api) struct V2Watch {
     node: Node,
-    /// Identity of the client that owns the watch. In the `V2Auth::Receiver` mode, it is marked as already authorised,
-    /// so later permission checks always succeed.
+    /// Identity of the client that opened the watch. In the `V2Auth::Receiver` mode, permissions are checked only when
+    /// the watch is opened. The field then holds a special value that passes every later permission check.
     caller: Caller,
     scope: V2KeyScope,
-    /// The v2 index of the first change that this watch has not examined yet.
+    /// Position of this watch in the v2 API's sequence of changes. It is the index of the first change that the watch
+    /// has not examined yet.
     next: u64,
     closing: WatchedValue<bool>,
 }
 
 impl Api {
-    /// Opens a v2 watch that starts at the v2 index `index`, or at the next change if `index` is `None`.
+    /// Opens a watch of the v2 API. `index` is a value of the v2 API's change counter, and the watch reports changes
+    /// from that value on. If `index` is `None`, the watch starts with the next change.
     pub(in crate::api) async fn v2_watch(
         &self,
         context: &V2RequestContext,
@@ -58,8 +60,8 @@ impl Drop for V2Watch {
 }
 
 impl V2Watch {
-    /// Waits for the next change. Returns `None` if the client has lost its permission, the watch has fallen behind the
-    /// event history, or the member stops.
+    /// Waits for the next change to the watched keys, and returns it. Returns `None` in three cases: the client has
+    /// lost its permission, the next change is so old that the server no longer keeps it, or the member stops.
     pub(in crate::api) async fn next(&mut self) -> Option<V2KeyEvent> {
         loop {
             let next = self.next;

@@ -21,30 +21,34 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use tokio::time::{Instant, sleep};
 
-/// Watch id for responses that belong to no single watch: a failed create, or a progress notification for the whole
-/// stream.
+/// Watch id that is used in responses that do not belong to one particular watch. There are two such responses: the
+/// rejection of a request to create a watch, and a progress notification for the whole stream.
 const NO_WATCH: i64 = -1;
 
-/// Server-side state of one client's watch stream, with all watches that are open on it.
+/// Serves one client's watch stream. It holds the server-side state of the stream, including all watches that are open
+/// on the stream.
 pub(in crate::api) struct WatchSession<M, B> {
     api: Arc<Api>,
-    /// The client's requests. An item of `None` means that the client has half-closed the stream. The end of this
-    /// stream means that the client has disconnected.
+    /// Stream of the client's requests. It yields the item `None` when the client half-closes the gRPC stream, that is,
+    /// stops sending but keeps receiving. The stream ends only when the client disconnects.
     requests: M,
     /// Whether the client has half-closed the stream and will send no more requests.
     is_half_closed: bool,
-    /// Closure that creates the call context for a request on this stream, with the credential that opened the stream.
+    /// Closure that creates a `CallContext` for each request on this watch stream. Every context carries the
+    /// credentials with which the client opened the stream.
     begin_call: B,
     stream: WatchStream,
     /// Open watches, keyed by the watch id that the client sees.
     watches: BTreeMap<i64, ActiveWatch>,
-    /// Maps the node's internal watch numbers to the watch ids that the client sees.
+    /// Maps the number by which the server identifies a watch internally to the watch id that the client sees.
     ids: BTreeMap<u64, i64>,
     next_id: i64,
-    /// Watches that are catching up from the store, as pairs of watch id and next revision to read.
+    /// Watches that are behind the current revision and must read past events from the store. Each item holds the id of
+    /// a watch and the next revision to read for that watch.
     lagging: VecDeque<(i64, i64)>,
     ready: VecDeque<WatchReply>,
-    /// Whether the client has requested a progress notification for the whole stream that has not been sent yet.
+    /// Whether the client is still waiting for a progress notification that it requested. Such a notification covers
+    /// all watches on the stream.
     progress_wanted: bool,
     next_progress: Instant,
 }
@@ -57,10 +61,10 @@ struct ActiveWatch {
     start_revision: i64,
     /// Whether the client wants periodic progress notifications while the watch is idle.
     progress_notify: bool,
-    /// Whether events were sent to this watch since the last progress interval.
+    /// Whether this watch has received any events during the current progress notification interval.
     has_sent_events: bool,
-    /// Set once the server must cancel the watch: the last revision that may still be delivered, and the reason for
-    /// cancelling.
+    /// The server's decision to cancel this watch, or `None` while the watch may continue. The first value is the last
+    /// revision whose events may still be sent to the client. The second value is the reason for the cancellation.
     ended: Option<(i64, ApplyError)>,
 }
 
@@ -87,12 +91,12 @@ where
         }
     }
 
-    /// Returns the next response. Returns `None` once the client has disconnected, or has half-closed the stream and
-    /// has no open watches.
+    /// Returns the next response to send on the watch stream. Returns `None` when the stream is finished. That happens
+    /// when the client disconnects, or when the client has half-closed the stream and no watch is open.
     ///
     /// # Errors
-    /// Returns an error if reading from the store fails, or if the member has skipped auth changes by installing a raft
-    /// snapshot.
+    /// Returns an error if reading from the store fails. Also returns an error if the member has installed a raft
+    /// snapshot and has thereby skipped over changes to the auth state.
     pub(in crate::api) async fn next(&mut self) -> Result<Option<WatchReply>, CallFailure> {
         let response = self.next_response().await;
         response.or_else(|error| {
@@ -163,7 +167,8 @@ where
         }
     }
 
-    /// Cancels a watch at the client's request. An unknown watch id gets no response.
+    /// Cancels watch `id` at the client's request. If no watch has that id, the request is ignored and no response is
+    /// sent.
     fn cancel(&mut self, id: i64) {
         if self.close(id) {
             let header = self.api.view_header(&self.stream.view());
@@ -216,7 +221,8 @@ where
         Ok(created(self.api.view_header(&view), id, None))
     }
 
-    /// Returns the id for a new watch, or etcd's error text if the range is empty or the requested id is in use.
+    /// Chooses the id for a new watch, or accepts the id that the client requested. Fails with etcd's error text if the
+    /// watch's key range is empty, or if the requested id is already in use.
     fn assign_id(
         &mut self,
         message: &pb::WatchCreateRequest,
@@ -290,8 +296,8 @@ where
         self.ready.extend(responses);
     }
 
-    /// Reads the next batch of events for a lagging watch from the store, or switches the watch to live events once it
-    /// has caught up.
+    /// Reads the next batch of past events from the store for watch `id`, starting at revision `from`. If the watch has
+    /// caught up with the current revision, it is instead switched to receiving new events as they happen.
     fn catch_up_from_store(&mut self, id: i64, from: i64) -> Result<(), ApiError> {
         let Some(watch) = self.watches.get_mut(&id) else {
             return Ok(());
@@ -327,8 +333,10 @@ where
         Ok(())
     }
 
-    /// Cancels watch `id` if its `ended` field is set, for example because its owner lost permission. Call this only
-    /// after all events that the watch may see have been queued.
+    /// Cancels watch `id` if the server has already decided to cancel it, for example because the client has lost its
+    /// permission. That decision is stored in the watch's `ended` field.
+    ///
+    /// Call this method only after all events that the client may still see have been queued for sending.
     fn cancel_if_ended(&mut self, id: i64, view: &ReadView) {
         let ended = self
             .watches
@@ -346,11 +354,14 @@ where
         }
     }
 
-    /// Queues a progress notification for watch `id`, or for the whole stream if `id` is [`NO_WATCH`]. Does nothing
-    /// while events are still unsent. Returns whether the notification was queued.
+    /// Queues a progress notification for watch `id`. If `id` is [`NO_WATCH`], the notification covers the whole
+    /// stream. Returns whether a notification was queued.
     ///
-    /// A notification below a watch's start revision is withheld. Clients resume a broken watch after the last revision
-    /// that they received, so such a notification would make them resume too early.
+    /// No notification is queued while there are events that have not been sent yet.
+    ///
+    /// No notification is queued either if the current revision is lower than the start revision of a watch that it
+    /// would cover. After a disconnect, a client resumes a watch from the last revision that it has received. Such a
+    /// notification would therefore make the client resume at too early a revision.
     fn send_progress(&mut self, id: i64) -> bool {
         let Some(revision) = self.stream.progress().filter(|_| self.lagging.is_empty()) else {
             return false;

@@ -12,10 +12,11 @@ use mvccpb::event::EventType;
 use pb::watch_create_request::FilterType;
 use prost::Message as _;
 
-/// Size in bytes at which a watch response is considered full.
+/// Soft limit on the size of a watch response, in bytes. A response that has reached this size counts as full.
 const BYTES_SOFT_MAX: usize = 1 << 20;
 
-/// A watch response whose cancel reason has not been converted to text yet. The transport layer does that conversion.
+/// A watch response together with the reason why the watch was cancelled, if it was. The reason is kept in structured
+/// form here. The transport layer converts it to text before it sends the response.
 pub(in crate::api) struct WatchReply {
     pub(in crate::api) message: pb::WatchResponse,
     pub(in crate::api) reason: Option<CancelReason>,
@@ -23,13 +24,15 @@ pub(in crate::api) struct WatchReply {
 
 /// Reason why a watch was cancelled or could not be created.
 pub(in crate::api) enum CancelReason {
-    /// One of etcd's reason texts, which is sent unchanged.
+    /// The reason is one of etcd's fixed error texts. The text is sent to the client unchanged.
     Text(&'static str),
-    /// An API error, which is formatted like the status of a failed call.
+    /// The reason is an API error. It is converted to the same text that the client would see if a call failed with
+    /// this error.
     Error(Box<CallFailure>),
 }
 
-/// The event filters and response options that a client chose for a watch.
+/// The options that a client chose for a watch. They determine which events the client receives and how the responses
+/// are built.
 pub(super) struct WatchOptions {
     puts: bool,
     deletions: bool,
@@ -108,8 +111,8 @@ pub(super) fn progress(header: pb::ResponseHeader, id: i64) -> WatchReply {
     })
 }
 
-/// Packs changes into as few watch responses as the size limit allows. The events of one revision stay in one response,
-/// unless the client accepts fragments.
+/// Builds the watch responses that report `changes`. It uses as few responses as the size limit of a response allows.
+/// All events of one revision are put into the same response, unless the client has allowed fragmented responses.
 ///
 /// # Errors
 /// Returns an error if reading a previous value from the store fails.
@@ -188,7 +191,8 @@ fn event(
     })
 }
 
-/// Returns the key-value pair as it was just before revision `at`, or `None` if that revision has been compacted.
+/// Returns the previous version of the key in `record`, that is, the key-value pair as it was just before revision
+/// `at`. Returns `None` if the history before `at` has been compacted.
 fn previous(
     at: KvRevision,
     record: &KvRecord,

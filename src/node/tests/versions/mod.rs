@@ -26,8 +26,8 @@ fn op_needing_new_version(value: &str) -> Op {
     }))
 }
 
-/// Returns an operation that every version can decode, but that some early builds apply differently from the current
-/// one.
+/// Returns an operation that members of every version can decode, but whose effect has changed: some early releases of
+/// the server apply it differently from the current release.
 fn op_with_changed_semantics() -> Op {
     let (id, alarm, active) = (9, Alarm::NoSpace, false);
     Op::Member(MemberOp::Alarm(AlarmChange { id, alarm, active }))

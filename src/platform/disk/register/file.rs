@@ -8,12 +8,12 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-/// File offset of the second copy (slot) of the stored value. It is on a different page from the first, and in a
-/// different sector on any disk.
+/// File offset of the second of the two copies of the commit counter. The first copy is at offset 0. At this distance,
+/// the two copies are in different pages, and in different sectors on any disk.
 const SLOT_STRIDE: u64 = 4096;
 
-/// Pause between two syncs of the commit counter's file, so that they rarely delay the syncs that client requests wait
-/// for.
+/// Pause between two syncs of the file that holds the commit counter. Client requests do not wait for these syncs, but
+/// they do wait for other syncs on the same disk. The pause ensures that those other syncs are rarely delayed.
 #[cfg(not(simulated))]
 const SYNC_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -28,9 +28,10 @@ struct CommitRegisterFileInner {
 
 #[derive(Debug, Default)]
 struct CommitRegisterFileState {
-    /// The open file, set by [`CommitRegisterFile::replace`].
+    /// The open file that holds the commit counter. It is `None` until [`CommitRegisterFile::replace`] has created the
+    /// file.
     file: Option<Arc<File>>,
-    /// Index (0 or 1) of the copy of the value (slot) to write next.
+    /// Selects which of the two copies of the commit counter in the file is overwritten next. The value is 0 or 1.
     next: u64,
     syncing: bool,
     queued: Option<CommitRegisterSlot>,
@@ -89,8 +90,8 @@ impl CommitRegisterFile {
     }
 }
 
-/// Syncs the commit counter's file on a blocking thread of the tokio runtime. If there is no runtime, there are no
-/// client requests to delay, so the sync runs inline.
+/// Syncs the commit counter's file on one of tokio's blocking threads, so that the sync does not delay client requests.
+/// If no tokio runtime is running, there are no client requests either, so the sync runs on the current thread.
 fn sync_in_background(shared: Arc<CommitRegisterFileInner>) {
     #[cfg(not(simulated))]
     if let Ok(handle) = tokio::runtime::Handle::try_current() {
@@ -101,8 +102,8 @@ fn sync_in_background(shared: Arc<CommitRegisterFileInner>) {
 }
 
 impl CommitRegisterFileInner {
-    /// Syncs the last write and sleeps for `pause`. If another value was queued in the meantime, writes that value and
-    /// repeats.
+    /// Syncs the most recent write to the commit counter's file, and then sleeps for `pause`. If a new counter value
+    /// has been queued in the meantime, writes that value and starts over. Returns once no value is queued.
     fn sync(&self, pause: Duration) {
         loop {
             let file = self.state().file.clone();

@@ -13,8 +13,11 @@ use super::slot::CommitRegisterSlot;
 use file::CommitRegisterFile;
 use std::io;
 
-/// A small file next to the store that holds the commit counter. The value is kept in two copies (slots) that are
-/// written alternately, so that a crash can tear at most one. The handle is valid until the member stops or crashes.
+/// Handle to the small file next to the store that holds the commit counter. The counter records how many commits the
+/// store must have, so that a member can detect a store that has lost commits.
+///
+/// The file keeps two copies of the counter, which are called slots. They are written alternately, so that a crash can
+/// damage at most one of them. The handle is valid until the member stops or crashes.
 #[derive(Debug)]
 pub struct CommitRegister(pub(super) RealOrSimulatedCommitRegister);
 
@@ -29,8 +32,8 @@ pub(super) enum RealOrSimulatedCommitRegister {
 }
 
 impl CommitRegister {
-    /// Reads both copies (slots) of the stored value, or returns `None` if the file has never been created. A short
-    /// file is padded with zeros.
+    /// Reads the commit counter's file, and returns both copies of the value that it stores. Returns `None` if the file
+    /// has never been created. If the file is too short, the missing bytes are read as zeros.
     ///
     /// # Errors
     /// Returns an I/O error that names the file.
@@ -42,8 +45,9 @@ impl CommitRegister {
         }
     }
 
-    /// Atomically and durably sets both copies (slots) of the stored value to `content`. Call this once each time the
-    /// member starts, before the first [`CommitRegister::set`].
+    /// Replaces the commit counter's file with one in which both copies of the value are `content`. The replacement is
+    /// atomic and durable. Call this once each time the member starts, before the first call of
+    /// [`CommitRegister::set`].
     ///
     /// # Errors
     /// Returns an I/O error that names the file.
@@ -57,8 +61,10 @@ impl CommitRegister {
         }
     }
 
-    /// Writes `content` and syncs it in the background. While an earlier sync is in progress, `content` is queued
-    /// instead. It replaces any value that is already queued, and that value is never written.
+    /// Writes `content` to the commit counter's file, and syncs the file in the background.
+    ///
+    /// If an earlier sync is still in progress, `content` is queued and written later. The queue holds only one value.
+    /// If a value is already queued, `content` replaces it, and the replaced value is never written.
     ///
     /// # Errors
     /// Returns an error if this write or the sync of an earlier write failed.

@@ -23,14 +23,16 @@ const FRAME_BYTES_MAX: usize = 16_384;
 
 /// Frame type of HEADERS, which opens a request.
 const HEADERS: u8 = 1;
-/// Flags of a HEADERS frame that put extra fields before the header block.
+/// Bit mask of the flags PADDED and PRIORITY of an HTTP/2 HEADERS frame. If either flag is set, the frame has extra
+/// fields before its header block.
 const PADDED_OR_PRIORITY: u8 = 0x28;
 
 /// Index of `:authority` in the HPACK static table.
 const AUTHORITY: usize = 1;
 
-/// The Huffman-coded URL schemes `http://` and `https://`, and their replacements `http-@` and `https-@`. Each element
-/// is (length in bits, scheme, replacement).
+/// The URL schemes that the rewriter replaces: `http://` becomes `http-@`, and `https://` becomes `https-@`. Each
+/// element holds three values: the length in bits, the Huffman code of the scheme, and the Huffman code of its
+/// replacement. Both codes have the same length.
 #[expect(
     clippy::unusual_byte_groupings,
     reason = "each group is the Huffman code of one character"
@@ -55,18 +57,20 @@ pub(in crate::platform::net) enum HttpVersion {
     Http2,
 }
 
-/// Filter that sits between the socket and h2 at the start of a connection. It rewrites a URL scheme such as `http://`
-/// in the `:authority` header, which h2 would reject. All other bytes pass through unchanged and in order.
+/// Filter that sits between the socket and h2 at the start of a connection. Some clients put a URL such as
+/// `http://host:2379` in the `:authority` header, and h2 would reject that. The filter rewrites the URL scheme so that
+/// h2 accepts the header. All other bytes pass through unchanged and in order.
 pub(super) struct Http2AuthorityRewriter {
     /// The part of the HTTP/2 connection preface that has not been received yet.
     preface: &'static [u8],
-    /// Bytes that have been received but not passed on yet.
+    /// Bytes that have been received from the client but have not been passed on to the HTTP server yet.
     bytes: Vec<u8>,
-    /// Length of the prefix of `bytes` that has been inspected.
+    /// Number of bytes at the start of the buffer `bytes` that have already been inspected.
     inspected: usize,
-    /// Remaining length of the current frame, which is passed through without further inspection.
+    /// Number of bytes that remain of the current HTTP/2 frame. These bytes are passed through without inspection.
     to_skip: usize,
-    /// Whether the client has sent a URL scheme in `:authority`. If so, its later requests are inspected too.
+    /// Whether the client has sent a URL scheme such as `http://` in an `:authority` header. If it has, the rewriter
+    /// also inspects the client's later requests, and not only the first one.
     found_scheme: bool,
     /// Whether the rewriter has stopped inspecting the stream, so that all further bytes pass through unchanged.
     done: bool,
@@ -94,14 +98,15 @@ impl Http2AuthorityRewriter {
         }
     }
 
-    /// Adds bytes read from the client. An empty slice means the end of the stream.
+    /// Passes the next bytes read from the client to the rewriter. An empty slice means that the client's stream has
+    /// ended.
     pub(super) fn feed(&mut self, bytes: &[u8]) {
         self.done |= bytes.is_empty();
         self.bytes.extend_from_slice(bytes);
         while !self.done && self.inspect_next() {}
     }
 
-    /// Moves inspected bytes into `buffer`. Returns whether any were available.
+    /// Moves bytes that have already been inspected into `buffer`. Returns whether there were any such bytes.
     pub(super) fn drain_into(&mut self, buffer: &mut ReadBuf<'_>) -> bool {
         let ready = if self.done {
             self.bytes.len()
@@ -115,13 +120,14 @@ impl Http2AuthorityRewriter {
         ready > 0
     }
 
-    /// Returns whether inspection has ended, so that the stream can be read directly once the buffered bytes are
-    /// drained.
+    /// Returns whether the rewriter has stopped inspecting the stream. If so, the caller first takes the bytes that the
+    /// rewriter still buffers, and can then read from the stream directly.
     pub(super) fn is_done(&self) -> bool {
         self.done
     }
 
-    /// Inspects the next preface byte or frame. Returns `false` if more input is needed or the preface does not match.
+    /// Inspects the next piece of input: one byte of the HTTP/2 preface or, after the preface, one frame. Returns
+    /// `false` if more input is needed first, or if the input does not match the preface.
     fn inspect_next(&mut self) -> bool {
         let unseen = &mut self.bytes[self.inspected..];
         let Some(next) = unseen.first() else {
@@ -162,8 +168,8 @@ impl Http2AuthorityRewriter {
     }
 }
 
-/// Rewrites a leading `http://` or `https://` in the `:authority` of a header block, in place. Returns whether there
-/// was such a scheme.
+/// Rewrites the `:authority` value in an HTTP/2 header block if the value starts with `http://` or `https://`. The
+/// scheme is replaced in place by `http-@` or `https-@`, which h2 accepts. Returns whether a scheme was replaced.
 fn replace_scheme(block: &mut [u8]) -> bool {
     let Some(value) = find_authority(block) else {
         return false;
@@ -183,8 +189,9 @@ fn replace_scheme(block: &mut [u8]) -> bool {
     false
 }
 
-/// Returns the byte range of the `:authority` value in a header block (RFC 7541, section 6), if it is present and
-/// Huffman-coded. The dynamic table is not needed for this, because each field encodes its own length.
+/// Returns the byte range of the `:authority` value in an HPACK header block (RFC 7541, section 6). Returns `None` if
+/// the block has no such value, or if the value is not Huffman-coded. The search does not need HPACK's dynamic table,
+/// because each header field encodes its own length.
 fn find_authority(block: &[u8]) -> Option<Range<usize>> {
     let mut rest = block;
     loop {
@@ -208,8 +215,9 @@ fn find_authority(block: &[u8]) -> Option<Range<usize>> {
     }
 }
 
-/// Consumes an HPACK integer (RFC 7541, section 5.1) whose prefix has the bit mask `prefix_mask`. Returns `None` if it is
-/// truncated or too large for any frame.
+/// Reads one HPACK integer (RFC 7541, section 5.1) from the start of `rest`, and advances `rest` past it. `prefix_mask`
+/// selects the bits of the first byte that belong to the integer. Returns `None` if the input ends too early, or if the
+/// integer is larger than any frame.
 fn read_integer(rest: &mut &[u8], prefix_mask: u8) -> Option<usize> {
     let mut next = || {
         let (first, others) = rest.split_first()?;
@@ -230,7 +238,7 @@ fn read_integer(rest: &mut &[u8], prefix_mask: u8) -> Option<usize> {
     None
 }
 
-/// Consumes an HPACK string literal (RFC 7541, section 5.2) and returns its length.
+/// Advances `rest` past one HPACK string literal (RFC 7541, section 5.2), and returns the length of that string.
 fn skip_string(rest: &mut &[u8]) -> Option<usize> {
     let length = read_integer(rest, 0x7f)?;
     *rest = rest.get(length..)?;
@@ -276,8 +284,8 @@ mod tests {
         [&header, payload].concat()
     }
 
-    /// Returns the bytes that an HTTP/2 client sends on a new connection: the preface, a SETTINGS frame, and two
-    /// requests with bodies whose `:authority` is `host`.
+    /// Returns the bytes that an HTTP/2 client sends on a new connection: the preface, a SETTINGS frame and two
+    /// requests. Each request has a body, and its `:authority` header is `host`.
     fn client_bytes(host: &str) -> Vec<u8> {
         let host = huffman_encode(host);
         let length = 0x80 | u8::try_from(host.len()).unwrap();
@@ -292,7 +300,7 @@ mod tests {
         [PREFACE, &frame(4, &[]), &request, &request].concat()
     }
 
-    /// Feeds `sent` to the rewriter in chunks of `part` bytes and returns the output.
+    /// Feeds the bytes `sent` to the rewriter, `part` bytes at a time, and returns the rewriter's output.
     fn rewrite_in_chunks(sent: &[u8], part: usize) -> Vec<u8> {
         let (mut rewriter, mut output) = (Http2AuthorityRewriter::new(), Vec::new());
         for part in sent.chunks(part).chain([&[][..]]) {

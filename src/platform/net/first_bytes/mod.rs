@@ -14,19 +14,21 @@ use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, ReadBuf};
 /// Number of bytes read at a time while the stream is being inspected.
 const READ_CHUNK_BYTES: usize = 4_096;
 
-/// A stream whose HTTP version has been detected from its first bytes. Those bytes are not lost: reads return them
-/// again, filtered through [`Http2AuthorityRewriter`].
+/// A stream whose HTTP version has been detected by reading its first bytes. Those bytes are not lost: later reads
+/// return them again, after they have passed through the [`Http2AuthorityRewriter`].
 pub(super) struct ProtocolDetectedStream<S> {
     stream: S,
-    /// The rewriter for incoming bytes, or `None` once the rest of the stream needs no inspection.
+    /// The filter that rewrites the `:authority` header in the incoming bytes. It is `None` once the rest of the stream
+    /// can be passed on without inspection.
     rewriter: Option<Http2AuthorityRewriter>,
 }
 
 impl<S: AsyncRead + Unpin> ProtocolDetectedStream<S> {
     /// Reads from `stream` until its first bytes identify the protocol.
     ///
-    /// hyper waits for the HTTP/2 preface without a timeout, so a client that sends one byte could hold a connection
-    /// forever. `limit` applies to the whole preface, not to the pause between two bytes.
+    /// hyper has no timeout for receiving the HTTP/2 preface, so a client that sends only one byte could keep a
+    /// connection open forever. This function therefore waits at most `limit`. The limit applies to the whole preface,
+    /// not to the pause between two bytes.
     ///
     /// # Errors
     /// Returns the stream's own error, or [`ErrorKind::TimedOut`].

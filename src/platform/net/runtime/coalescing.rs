@@ -9,21 +9,23 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::task::Poll;
 
-/// Minimum number of open calls at which a connection combines their responses into fewer socket writes. With fewer
-/// calls, the gain is not worth the added latency.
+/// Minimum number of calls that must be open on a connection before their responses are combined into fewer socket
+/// writes. With fewer calls, the saved writes are not worth the added latency.
 const CALLS_MIN: usize = 8;
 
-/// An executor that spawns the tasks for the calls of one connection and counts them. When many calls are open, their
-/// responses are combined into fewer socket writes.
+/// A hyper executor for the calls of one connection. It spawns a task for each call, and counts how many calls are
+/// open. While many calls are open, the connection combines their responses into fewer socket writes.
 #[derive(Clone, Default)]
 pub(in crate::platform::net) struct CoalescingExecutor {
-    /// Counter of open calls. Each call holds a weak reference to this `Arc`, so the weak count is the number of calls.
+    /// Counts the open calls. Each call holds a weak reference to this `Arc`, so the `Arc`'s weak count equals the
+    /// number of open calls.
     calls: Arc<()>,
 }
 
 impl CoalescingExecutor {
-    /// Drives `connection`. While many calls are open, the connection yields once after each wake-up, so that other
-    /// ready calls can add their responses to the same socket write.
+    /// Runs the future `connection` to completion. While many calls are open, the future yields to the scheduler once
+    /// each time it is woken. Other calls that are ready can then add their responses, so that a single socket write
+    /// sends them all.
     pub(in crate::platform::net) async fn drive<F: Future>(&self, connection: F) -> F::Output {
         let mut connection = pin!(connection);
         let mut has_yielded = false;

@@ -8,7 +8,8 @@ use crate::platform::SingleTimerSleep;
 use std::pin::Pin;
 use std::time::{Duration, Instant};
 
-/// A hyper timer on top of real or simulated tokio. hyper's keepalive panics without a timer.
+/// Implements hyper's `Timer` trait with the timers of the real or the simulated tokio. hyper panics if keepalive is
+/// enabled and no timer is configured.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct HyperTimer;
 
@@ -25,7 +26,8 @@ impl hyper::rt::Timer for HyperTimer {
 
 impl hyper::rt::Sleep for SingleTimerSleep {}
 
-/// A hyper executor that spawns on real or simulated tokio. The one in hyper-util supports only the real tokio.
+/// Implements hyper's `Executor` trait by spawning tasks on the real or the simulated tokio. The executor in hyper-util
+/// cannot be used, because it supports only the real tokio.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct HyperExecutor;
 

@@ -26,8 +26,8 @@ impl KeyTree {
     }
 }
 
-/// Builds one level of the tree: packs `items` into nodes of at most `most` items each, and returns each node with its
-/// first key.
+/// Builds one level of the tree by packing `items` into nodes. Each node gets at most `most` items. Returns the nodes,
+/// each paired with its first key.
 fn build_level<'k, T>(
     items: impl Iterator<Item = (&'k [u8], T)>,
     most: usize,

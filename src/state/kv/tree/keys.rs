@@ -56,7 +56,8 @@ impl PackedKeys {
         Err(low)
     }
 
-    /// Returns a copy in which the keys in an index range are replaced by `key`, or removed if it is `None`.
+    /// Returns a copy of these keys in which the keys at `indices` are replaced by the single `key`. If `key` is
+    /// `None`, the keys at `indices` are only removed.
     pub(super) fn replaced(&self, indices: Range<usize>, key: Option<&[u8]>) -> PackedKeys {
         let (start, end) = (self.start(indices.start), self.start(indices.end));
         let new = key.unwrap_or_default();

@@ -9,7 +9,8 @@ use super::version::LatestVersion;
 use keys::PackedKeys;
 use std::sync::Arc;
 
-/// Maximum number of keys in a leaf. It bounds the cost of a change, which copies one leaf and the branches above it.
+/// Maximum number of keys in a leaf. The limit keeps changes cheap, because each change copies one leaf and the branch
+/// nodes above that leaf.
 const LEAF_MAX: usize = 64;
 
 /// Maximum number of children of a branch node. It is kept small because copying a branch updates the reference count
@@ -19,10 +20,11 @@ const BRANCH_MAX: usize = 32;
 /// Maximum total size of a node's keys in bytes. A larger node is split, unless it has only one key.
 const KEY_BYTES_MAX: usize = 16 << 10;
 
-/// After a removal, a node is merged with its neighbour if together they have at most this many keys or children.
+/// Threshold for merging two neighbouring tree nodes after a removal. The nodes are merged if together they have at
+/// most this many items. The items are keys in a leaf and children in a branch node.
 const MERGE_MAX: usize = BRANCH_MAX / 2;
 
-/// B+ tree that maps each key to its latest version. Clones share structure.
+/// B+ tree that maps each key to its latest version. Cloning it is cheap, because clones share their nodes.
 #[derive(Clone, Debug, Default)]
 pub(super) struct KeyTree {
     root: Subtree,
@@ -42,8 +44,9 @@ enum TreeNode {
         latest: Vec<LatestVersion>,
     },
     Branch {
-        /// Separator key of each child. It is at most the child's first key and greater than all keys of the previous
-        /// child. The separator of the first child is never used.
+        /// One separator key for each child, used to find the child that holds a key. A child's separator is less than
+        /// or equal to the child's first key. It is also greater than every key of the previous child. The separator of
+        /// the first child is never used.
         separators: PackedKeys,
         children: Vec<Subtree>,
     },
@@ -64,7 +67,7 @@ struct SubtreeStats {
     live: usize,
     /// Number of keys whose latest version is a tombstone.
     tombstones: usize,
-    /// Highest revision at which any of the keys changed.
+    /// Highest revision at which any key in the subtree changed.
     last_changed: i64,
 }
 
@@ -77,8 +80,8 @@ impl SubtreeStats {
         }
     }
 
-    /// Returns these statistics updated for one key whose latest version is now `new`. `previous` is the version that
-    /// it replaces, or `None` for a new key.
+    /// Returns these statistics as they are after one key has been written. `new` is the key's new latest version.
+    /// `previous` is the version that `new` replaces, or `None` if the key is new.
     fn replace_version(
         self,
         new: &LatestVersion,
@@ -109,7 +112,8 @@ impl KeyTree {
         self.root.stats.live
     }
 
-    /// Sets the latest version of `key` and returns the previous one. An existing key keeps its id.
+    /// Sets the latest version of `key`, and returns the version that it replaces. If the key is already in the tree,
+    /// it keeps its numeric id.
     pub(super) fn insert(&mut self, key: &[u8], latest: LatestVersion) -> Option<LatestVersion> {
         let (previous, split) = self.root.insert(key, latest);
         if let Some((separator, right)) = split {
@@ -134,8 +138,8 @@ impl KeyTree {
     }
 }
 
-/// Result of an insertion into a node: the separator key and the new right sibling if the node was split, otherwise
-/// `None`.
+/// Result of an insertion into a tree node. It is `None` if the node did not have to be split. Otherwise it holds the
+/// new right sibling, and the key that separates the two nodes.
 type NodeSplit = Option<(Box<[u8]>, Subtree)>;
 
 impl Subtree {
@@ -214,7 +218,8 @@ impl Subtree {
     }
 }
 
-/// Merges the children at `left` and `left + 1` if they are small enough together.
+/// Merges the two child nodes at the indices `left` and `left + 1` into one node, if together they have at most
+/// `MERGE_MAX` items.
 fn merge_siblings(separators: &mut PackedKeys, children: &mut Vec<Subtree>, left: usize) {
     let Some(right) = children.get(left + 1) else {
         return;
@@ -276,9 +281,11 @@ impl TreeNode {
         }
     }
 
-    /// Splits the node if the insertion at index `grown` has made it too large. The node is normally split in half. If
-    /// the insertion was at the end, only the new item moves to the new sibling, so that keys inserted in ascending
-    /// order fill their nodes completely.
+    /// Splits the node in two if an insertion has made it too large. `grown` is the index at which the new item was
+    /// inserted.
+    ///
+    /// The node is normally split in half. If the new item is the last one, only that item moves to the new sibling.
+    /// Keys that are inserted in ascending order thus fill their nodes completely.
     fn split(&mut self, grown: usize) -> NodeSplit {
         let len = self.len();
         let (keys, max_len) = match self {

@@ -22,8 +22,9 @@ impl<'k> ScanBounds<'k> {
         }
     }
 
-    /// Returns the bounds to use in the child at `index`, when the scan covers the children `first` to `last`. Only the
-    /// first child keeps the start bound, and only the last keeps the end bound.
+    /// Returns the bounds for scanning one child of a branch node. The scan covers the children at the indices `first`
+    /// to `last`, and `index` is the child in question. The start bound applies only to the first child, and the end
+    /// bound applies only to the last child.
     fn of_child(self, index: usize, first: usize, last: usize) -> ScanBounds<'k> {
         ScanBounds {
             start: self.start.filter(|_| index == first),
@@ -66,9 +67,11 @@ impl KeyTree {
         });
     }
 
-    /// Counts the keys of `range` that existed at `revision`. The range must not be empty. `was_alive` decides whether
-    /// a single key existed then. It is called only for leaves that have changed since `revision` or lie at an end of
-    /// the range; all others use stored counts.
+    /// Counts the keys of `range` that existed at `revision`. The range must not be empty.
+    ///
+    /// The callback `was_alive` decides whether one key existed at `revision`. It is called only for the keys in two
+    /// kinds of leaves: leaves that have changed since `revision`, and leaves at either end of the range. For all other
+    /// leaves, the counts stored in the tree are used.
     pub(in crate::state) fn count(
         &self,
         range: &KeyRange,
@@ -88,8 +91,8 @@ impl KeyTree {
         tombstones
     }
 
-    /// Calls `visit` in order for the keys from `start` on, but skips every leaf that contains no tombstone. Stops
-    /// early if `visit` returns `Break`.
+    /// Calls `visit` for each key that is in a leaf with at least one tombstone. All other leaves are skipped. The keys
+    /// are visited in order, beginning at `start`. The scan stops early if `visit` returns `Break`.
     pub(in crate::state) fn visit_near_tombstones(
         &self,
         start: &[u8],
@@ -201,7 +204,7 @@ impl Subtree {
 }
 
 impl super::PackedKeys {
-    /// Returns the start and exclusive end index of the keys within the bounds.
+    /// Returns the range of indices of the keys that lie within `bounds`, as `(start, end)`. The end is exclusive.
     fn index_range(&self, bounds: ScanBounds<'_>) -> (usize, usize) {
         let index = |key| self.search(key).unwrap_or_else(|index| index);
         let first = bounds.start.map_or(0, index);

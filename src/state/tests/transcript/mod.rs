@@ -24,12 +24,14 @@ use crate::state::*;
 use parse::{LoginCommand, TranscriptCommand, TranscriptRow};
 use std::collections::BTreeMap;
 
-/// The state machine and in-memory store on which one transcript (a text file of commands and expected results) runs.
+/// Runs one test transcript, which is a text file of commands and their expected results. It holds the state machine
+/// and the in-memory store that the commands run against.
 struct TranscriptRunner {
     state: State,
     store: MemoryStore,
-    /// Issued tokens, by the name given in their `login … as NAME` row. Each comes with the user's credential epoch at
-    /// the time of the login.
+    /// The tokens that have been issued so far. The map key is the `NAME` from the test's `login … as NAME` command.
+    /// The value holds the token's id and the user's credential epoch at the time of the login. The credential epoch is
+    /// the auth revision from which the user's credentials are valid.
     tokens: BTreeMap<String, (TokenKey, u64)>,
 }
 

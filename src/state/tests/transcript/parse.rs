@@ -18,8 +18,8 @@ pub(super) enum TranscriptCommand {
     Login(LoginCommand),
     /// Refreshes the tokens with these names.
     Refresh(Vec<String>),
-    /// Expires the tokens with these names. Each name comes with the refresh count that the expiry expects the token to
-    /// have.
+    /// Expires the named tokens. Each pair holds a token's name and a refresh count. A token expires only if it has
+    /// been refreshed exactly that many times.
     Expire(Vec<(String, u64)>),
     Tokens,
     Get {
@@ -27,7 +27,7 @@ pub(super) enum TranscriptCommand {
         detailed: bool,
     },
     ReadTxn(Txn),
-    /// Reads the lease with this id, with its keys if the flag is set.
+    /// Reads the lease with this id. If the `bool` is true, the keys attached to the lease are read too.
     Lease(i64, bool),
     Leases,
     Members,
@@ -77,7 +77,7 @@ fn row((line, text): (usize, &str)) -> TranscriptRow {
     }
 }
 
-/// Parses the command part of a transcript row.
+/// Parses the command in one row of a test transcript. A row consists of a caller, a command and the expected result.
 pub(super) fn request(command: &str) -> TranscriptCommand {
     let mut words = WordReader {
         words: command.split_whitespace().collect(),
@@ -170,7 +170,8 @@ fn verb(words: &mut WordReader<'_>) -> TranscriptCommand {
     }
 }
 
-/// Parses `alarms`, `alarm-raise ID nospace` or `alarm-end ID corrupt`.
+/// Parses one of the three alarm commands: `alarms`, `alarm-raise ID TYPE` or `alarm-end ID TYPE`. `TYPE` is `nospace`
+/// or `corrupt`.
 fn alarm_command(word: &str, words: &mut WordReader<'_>) -> TranscriptCommand {
     let active = match word {
         "alarms" => return TranscriptCommand::Alarms,
@@ -291,7 +292,8 @@ fn bytes(word: &str) -> Bytes {
     Bytes::from(bytes)
 }
 
-/// Parses a key and, unless a keyword or an option comes next, a range end.
+/// Parses a key range, which is a key followed by an optional range end. The word after the key is taken as the range
+/// end unless it is a keyword or an option.
 fn raw_range(words: &mut WordReader<'_>) -> RawRange {
     let key = words.bytes();
     let is_range_end = |word: &str| {
@@ -381,7 +383,8 @@ fn delete_range(words: &mut WordReader<'_>) -> DeleteRange {
     }
 }
 
-/// Parses `[ compare ; … ] { op ; … } { op ; … }`: comparisons, success branch and failure branch.
+/// Parses a transaction of the form `[ compare ; … ] { op ; … } { op ; … }`. The three lists are the comparisons, the
+/// success branch and the failure branch.
 fn txn(words: &mut WordReader<'_>) -> Txn {
     Txn {
         compares: list(words, "[", "]", compare),

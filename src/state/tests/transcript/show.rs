@@ -4,7 +4,8 @@ use crate::state::*;
 use bytes::Bytes;
 use std::fmt::Display;
 
-/// Formats the response to an applied log entry, with the revision and watch events that a client would see.
+/// Formats the response to an applied log entry as text. The text includes the revision and the watch events that a
+/// client would see.
 pub(super) fn response(response: &ApplyResponse, state: &State, events: &str) -> String {
     match response {
         ApplyResponse::Done => format!("ok, auth revision {}{events}", state.auth_revision()),
@@ -42,8 +43,8 @@ pub(super) fn response(response: &ApplyResponse, state: &State, events: &str) ->
     }
 }
 
-/// Formats the put and delete events as text to append to a formatted response. Returns an empty string if there are
-/// none.
+/// Formats the put and delete events in `events` as text. The caller appends this text to a formatted response. Returns
+/// an empty string if there is no put or delete event.
 pub(super) fn events(events: &[StateEvent]) -> String {
     let show = |event: &StateEvent| match event {
         StateEvent::Put(kv) => Some(format!("{}@{}", pair(kv), kv.mod_revision)),
@@ -200,7 +201,7 @@ pub(super) fn login_record(record: Option<LoginRecord>) -> String {
     format!("{kind}hash '{}', epoch {epoch}", escape(&password.0))
 }
 
-/// Formats the state's internal metadata, which no client response shows.
+/// Formats the metadata of the state, including internal counters that never appear in a response to a client.
 pub(super) fn meta(state: &State) -> String {
     let StateMeta {
         auth_enabled,

@@ -4,7 +4,8 @@
 use sha2::{Digest as _, Sha256};
 use std::io::{self, BufReader, Read, Seek};
 
-/// Block size in bytes. The length of a backup without its checksum is a multiple of it.
+/// Block size of a backup file, in bytes. The length of a backup, not counting its trailing checksum, is always a
+/// multiple of this size.
 pub(super) const BLOCK_BYTES: u64 = 512;
 
 /// Length of the SHA-256 checksum in bytes.

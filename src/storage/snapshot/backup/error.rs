@@ -10,13 +10,13 @@ pub enum BackupError {
     /// Reading the file failed with an I/O error.
     #[error("cannot read the file: {0}")]
     Failed(#[from] io::Error),
-    /// The file is neither a Gatehouse backup nor an etcd snapshot.
+    /// The file is in a foreign format. It is neither a Gatehouse backup nor an etcd snapshot.
     #[error("the file is neither a gatehouse backup nor an etcd snapshot")]
     Foreign,
-    /// The backup has a format that this version does not read.
+    /// The backup has a format version that this Gatehouse version cannot read.
     #[error("the backup has format {found}, but this version reads format {BACKUP_FORMAT}")]
     Format {
-        /// Format of the backup.
+        /// Format version that the backup file declares.
         found: u32,
     },
     /// The snapshot was written by an unsupported version of etcd.

@@ -46,8 +46,8 @@ impl<F: Read + Seek> BackupFile<F> {
     /// Returns the next batch of rows, or `None` after the last one.
     ///
     /// # Errors
-    /// Fails in the same cases as [`BackupFile::open`], because a matching checksum does not prove that the contents
-    /// are valid.
+    /// Fails in the same cases as [`BackupFile::open`]. This can happen even after `open` has verified the file's
+    /// checksum, because a file with a correct checksum can still have invalid contents.
     pub(in crate::storage) fn rows(
         &mut self,
     ) -> Result<Option<Vec<EncodedSnapshotRow>>, BackupError> {

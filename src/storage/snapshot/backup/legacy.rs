@@ -20,8 +20,8 @@ use std::io::{self, Read, Seek, SeekFrom};
 const MAGIC: &[u8; 16] = b"gatehouse backup";
 const HEADER_BYTES: usize = MAGIC.len() + 4;
 
-/// Maximum accepted size in bytes of one part (a batch of rows) in a legacy backup. It is far above the size of a part
-/// that holds the largest row a member can store.
+/// Maximum accepted size in bytes of one part of a backup in the legacy format. A part is a batch of rows. Even a part
+/// that holds the largest possible row is far smaller than this limit.
 const PART_BYTES_MAX: u64 = 1 << 30;
 
 fn header() -> [u8; HEADER_BYTES] {
@@ -38,7 +38,8 @@ pub(super) fn has_magic(file: &mut impl Read) -> io::Result<bool> {
     Ok(begin == MAGIC)
 }
 
-/// Reader for a backup file in the legacy format.
+/// Reader for a backup file in the legacy format. Earlier Gatehouse versions wrote this format instead of etcd's
+/// snapshot format.
 pub(super) struct LegacyBackupFile<F> {
     file: io::BufReader<F>,
     length: u64,
@@ -48,10 +49,11 @@ pub(super) struct LegacyBackupFile<F> {
 }
 
 impl<F: Read + Seek> LegacyBackupFile<F> {
-    /// Checks the header and checksum of `file`, which is `length` bytes long and for which [`has_magic`] returned true.
+    /// Opens a backup in Gatehouse's legacy backup format, and verifies its header and checksum. `length` is the size
+    /// of `file` in bytes. Call this only after [`has_magic`] has returned true for `file`.
     ///
     /// # Errors
-    /// Returns a [`BackupError`] if the file is unreadable, damaged or has another format version.
+    /// Returns a [`BackupError`] if the file is unreadable or damaged, or if its format version is not supported.
     pub(super) fn open(file: F, length: u64) -> Result<LegacyBackupFile<F>, BackupError> {
         const CUT_SHORT: BackupError = BackupError::Damaged("the end of the backup is missing");
         if length < HEADER_BYTES as u64 {
@@ -84,11 +86,11 @@ impl<F: Read + Seek> LegacyBackupFile<F> {
         })
     }
 
-    /// Returns the next batch of rows, which the file format calls a part, or `None` after the last one.
+    /// Returns the next batch of rows from the backup, or `None` after the last batch.
     ///
     /// # Errors
-    /// Returns a [`BackupError`] if the part is unreadable or invalid. A matching file checksum does not prove that the
-    /// parts are valid.
+    /// Returns a [`BackupError`] if the batch is unreadable or invalid. A batch can be invalid even though the checksum
+    /// of the whole file is correct.
     pub(super) fn rows(&mut self) -> Result<Option<Vec<EncodedSnapshotRow>>, BackupError> {
         const INVALID_PART: BackupError = BackupError::Damaged(
             "a batch of rows has an invalid length, encoding, sequence number or checksum",

@@ -57,7 +57,8 @@ const ACTION_WEIGHTS: [(u64, AdminAction); 19] = [
     (1, AdminAction::RoleList),
 ];
 
-/// Generates admin calls. Each generator uses only a random subset of the admin actions.
+/// Generator of random admin calls. Each generator picks a random subset of the admin actions when it is created, and
+/// produces only those actions.
 pub(in crate::fuzz) struct AdminCallGenerator(WeightedChoices<AdminAction>);
 
 impl AdminCallGenerator {
@@ -65,7 +66,7 @@ impl AdminCallGenerator {
         AdminCallGenerator(WeightedChoices::random_subset(&ACTION_WEIGHTS, rng))
     }
 
-    /// Generates the calls of one random action.
+    /// Picks one admin action at random, and returns the calls that perform it.
     pub(in crate::fuzz) fn generate(&self, rng: &mut Rng) -> Vec<Op> {
         let user = rng.one_of(&USERS);
         let role = rng.one_of(&ROLES);
@@ -114,7 +115,8 @@ impl AdminCallGenerator {
     }
 }
 
-/// Returns the placeholder for a random one of `user`'s passwords, most often the initial password.
+/// Picks one of `user`'s passwords at random, and returns its placeholder, such as `alice-1`. The initial password is
+/// picked most often.
 pub(in crate::fuzz) fn any_password(user: &str, rng: &mut Rng) -> Text {
     let number = if rng.chance(0.6) {
         1

@@ -41,8 +41,9 @@ pub(in crate::fuzz) fn permission_change(rng: &mut Rng) -> Vec<Op> {
     ops
 }
 
-/// Generates calls that test an edge case of the auth rules. They never change root's password, so that the liveness
-/// check at the end of a run can log in.
+/// Generates calls that test an edge case of the auth rules, such as an attempt to delete `root`. The calls never give
+/// `root` a different password, because the simulator logs in as `root` at the end of a run to check that the cluster
+/// has recovered.
 pub(in crate::fuzz) fn auth_edge_case(rng: &mut Rng) -> Vec<Op> {
     let name = rng.one_of(&["root", "root", "boss", "alice", "nobody"]);
     let (user, password) = (name.into(), password(name, 1).into());
@@ -72,8 +73,8 @@ pub(in crate::fuzz) fn auth_edge_case(rng: &mut Rng) -> Vec<Op> {
     vec![op]
 }
 
-/// Returns calls that try to enable auth while the user `root` is missing or lacks the role `root`. The remaining calls
-/// restore the user and its role, and enable auth.
+/// Returns calls that try to enable auth while the user `root` is missing or lacks the role `root`. That attempt is
+/// followed by calls that restore the user and its role, and then enable auth.
 fn enable_auth_without_root(rng: &mut Rng) -> Vec<Op> {
     let removal = match rng.between(1, 3) {
         1 => Op::UserDelete {

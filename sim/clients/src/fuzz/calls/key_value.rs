@@ -31,7 +31,8 @@ const KIND_WEIGHTS: [(u64, DataCallKind); 7] = [
 /// Maximum nesting depth of transactions, counting the outermost.
 const DEPTH_MAX: u64 = 3;
 
-/// Generates key-value calls. Each generator uses only a random subset of the kinds of calls.
+/// Generator of random key-value calls. Each generator picks a random subset of the kinds of calls when it is created,
+/// and produces only those kinds.
 pub(in crate::fuzz) struct DataCallGenerator {
     kinds: WeightedChoices<DataCallKind>,
     value_counter: u64,

@@ -15,8 +15,8 @@ use WorkloadCallKind::{
     ShortWatch, Txn,
 };
 
-/// Time that must pass without faults before the checker reports a pending effect, such as an undelivered watch event,
-/// as overdue. In milliseconds.
+/// Time after which the checker reports a missing effect as overdue, in milliseconds. An example is a watch event that
+/// has not been delivered. The cluster must have been free of faults for this whole time.
 pub(in crate::fuzz) const OVERDUE_MS: u64 = 2_300;
 
 /// A kind of call that a generated workload can contain.
@@ -36,14 +36,15 @@ pub(in crate::fuzz) enum WorkloadCallKind {
     AuthEdgeCase,
 }
 
-/// Generates the calls of one focused plan.
+/// Generator of the client calls in one focused plan (a short generated test plan with one workload).
 pub(in crate::fuzz) struct WorkloadGenerator {
     pub(in crate::fuzz) requests: RequestGenerator,
     admin: AdminCallGenerator,
 }
 
 impl WorkloadGenerator {
-    /// Creates a generator in which the given fraction of the puts has a lease.
+    /// Creates a generator of calls. `lease_share` is the fraction of the generated puts that attach their key to a
+    /// lease.
     pub(in crate::fuzz) fn new(lease_share: f64, rng: &mut Rng) -> WorkloadGenerator {
         WorkloadGenerator {
             requests: RequestGenerator::new(lease_share, rng),
@@ -51,8 +52,9 @@ impl WorkloadGenerator {
         }
     }
 
-    /// Adds a client that logs in as `user` and makes `count` calls, chosen by the weights in `mix`. A client of `root`
-    /// avoids the lagging member, so that this member learns of root's changes late.
+    /// Adds a client that logs in as `user` and makes `count` random calls. `mix` gives the weight of each kind of
+    /// call. If `user` is `root`, the client never calls the lagging member, so that the lagging member learns of
+    /// root's changes late.
     pub(in crate::fuzz) fn add(
         &mut self,
         builder: &mut FocusedPlanBuilder,
@@ -79,7 +81,7 @@ impl WorkloadGenerator {
         builder.add_client(user, member, ops).retry = user == "root" || rng.chance(0.6);
     }
 
-    /// Adds clients for two users who are not admins, and sometimes an anonymous client.
+    /// Adds two clients that log in as users who are not admins. Sometimes also adds an anonymous client.
     pub(in crate::fuzz) fn add_users(
         &mut self,
         builder: &mut FocusedPlanBuilder,
@@ -119,7 +121,8 @@ impl WorkloadGenerator {
     }
 }
 
-/// Adds set-up steps that create each lease in [`LEASES`] except the first one.
+/// Adds set-up steps that grant each lease in [`LEASES`], except the first lease in that list. The leases get the TTL
+/// `ttl`.
 pub(in crate::fuzz) fn grant_leases(builder: &mut FocusedPlanBuilder, ttl: i64) {
     for lease in LEASES.into_iter().skip(1) {
         builder.add_setup_step(Op::LeaseGrant { lease, ttl });

@@ -11,8 +11,8 @@ use gatehouse_judge::text::Text;
 pub(in crate::fuzz) struct RequestGenerator {
     /// Fraction of the puts that have a lease.
     lease_share: f64,
-    /// Revisions at which the plan compacts. Reads and watches use these revisions and the ones directly before and
-    /// after them.
+    /// Revisions at which the plan's Compact calls compact the store. Generated reads and watches aim at these
+    /// revisions, and at the revisions directly before and after them.
     compaction_revisions: [i64; 3],
     value_counter: u64,
 }
@@ -63,8 +63,8 @@ impl RequestGenerator {
         }
     }
 
-    /// Generates a Range request. If `outside_txn` is set, it may be a RangeStream request, which a transaction cannot
-    /// contain.
+    /// Generates a random read. Usually it is a Range request. If `outside_txn` is set, it may be a RangeStream request
+    /// instead. A transaction cannot contain a RangeStream request.
     pub(in crate::fuzz) fn get(&self, outside_txn: bool, rng: &mut Rng) -> Op {
         let (key, range_end) = target(rng);
         let (serializable, limit) = (rng.chance(0.25), rng.one_of(&[0, 0, 1, 2, 3]));
@@ -142,7 +142,8 @@ impl RequestGenerator {
         }
     }
 
-    /// Generates a transaction with a single comparison or operation, so that one permission check decides its outcome.
+    /// Generates a transaction that contains either one comparison or one operation, and nothing else. A single
+    /// permission check then decides whether the transaction is allowed.
     fn single_part_txn(&mut self, depth: u64, rng: &mut Rng) -> Op {
         let (mut compare, mut success, mut failure) = (Vec::new(), Vec::new(), Vec::new());
         let branch = if rng.chance(0.7) {
@@ -208,8 +209,8 @@ impl RequestGenerator {
         Compare::new(key, range_end, rng.one_of(&relations), operand)
     }
 
-    /// With probability `chance`, returns a revision at or next to one at which the plan compacts. Otherwise returns 0
-    /// (the current revision).
+    /// Returns a revision for a request. With probability `chance`, the result is one of the revisions at which the
+    /// plan compacts, or a direct neighbour of one. Otherwise the result is 0, which means the current revision.
     fn revision(&self, chance: f64, rng: &mut Rng) -> i64 {
         if rng.chance(chance) {
             rng.one_of(&self.compaction_revisions) + rng.one_of(&[-1, 0, 0, 1])

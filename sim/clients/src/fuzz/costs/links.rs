@@ -9,7 +9,8 @@ use crate::plan::{
 use crate::rng::Rng;
 use gatehouse_judge::record::Op;
 
-/// Generates a plan with round trips of up to 600 ms. Some seeds add slow disks, TLS or corruption checks.
+/// Fills `plan` with calls over a network whose round trips take up to 600 ms. Some plans also get slow disks, TLS or
+/// corruption checks.
 pub(super) fn high_latency(plan: &mut Plan, rng: &mut Rng) {
     let high = rng.one_of(&[50, 100, 180, 250, 300, 300]);
     let low = high * rng.between(5, 10) / 10;
@@ -37,7 +38,8 @@ pub(super) fn high_latency(plan: &mut Plan, rng: &mut Rng) {
     }
 }
 
-/// Generates a plan whose large writes saturate a low-bandwidth network for several seconds at a time.
+/// Fills `plan` with large writes on a network with low bandwidth. The writes saturate the network for several seconds
+/// at a time.
 pub(super) fn low_bandwidth(plan: &mut Plan, rng: &mut Rng) {
     let kbit = rng.between(128, 256);
     plan.network.bandwidth_kbit = Some(kbit);
@@ -57,7 +59,8 @@ pub(super) fn low_bandwidth(plan: &mut Plan, rng: &mut Rng) {
     }
 }
 
-/// Makes a member unavailable for a while. In some plans, the member then needs a snapshot to catch up.
+/// Adds a fault that kills one member or cuts it off from its peers for a while. In some plans, the member needs a
+/// snapshot to catch up afterwards.
 fn add_outage(plan: &mut Plan, rng: &mut Rng) {
     let member = MemberSelector::Named(rng.one_of(&[MemberRole::Leader, MemberRole::Follower]));
     let kind = if rng.chance(0.5) {

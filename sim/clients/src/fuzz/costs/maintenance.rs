@@ -11,11 +11,11 @@ use gatehouse_judge::record::Op;
 /// Number of keys that one transaction overwrites.
 const KEYS: u64 = 6;
 
-/// Election timeout and heartbeat interval, in milliseconds. The timeout is short, so that compacting even a small
-/// number of database rows takes longer than the timeout.
+/// Election timeout and heartbeat interval, in milliseconds. The election timeout is short on purpose. A compaction of
+/// even a small number of database rows then takes longer than the election timeout.
 const TIMING_MS: (u64, u64) = (500, 50);
 
-/// Generates a plan in which a compaction takes longer than the election timeout, while other calls run.
+/// Fills `plan` with a compaction that takes longer than the election timeout. Other calls run during the compaction.
 pub(super) fn compaction_under_load(plan: &mut Plan, rng: &mut Rng) {
     (plan.cluster.election_ms, plan.cluster.heartbeat_ms) = TIMING_MS;
     plan.cluster.row_us = Some(up_to(rng.between(5_000, 6_000), 20));
@@ -34,8 +34,8 @@ pub(super) fn compaction_under_load(plan: &mut Plan, rng: &mut Rng) {
     add_small_calls(plan, 4, 800);
 }
 
-/// Generates a plan in which a member crashes during a compaction. The compaction is at the newest revision, and that
-/// revision deleted a key.
+/// Fills `plan` with a compaction during which the member crashes. The compaction is at the newest revision, which is
+/// the deletion of a key.
 pub(super) fn crash_in_compaction(plan: &mut Plan, rng: &mut Rng) {
     plan.cluster.members = rng.one_of(&[1, 3]);
     plan.cluster.row_us = Some(exactly(1_000));
@@ -67,7 +67,7 @@ pub(super) fn crash_in_compaction(plan: &mut Plan, rng: &mut Rng) {
     );
 }
 
-/// Generates a crash during or soon after a defragmentation.
+/// Fills `plan` with a defragmentation, and with a crash of the member during or soon after the defragmentation.
 pub(super) fn crash_in_defragmentation(plan: &mut Plan, rng: &mut Rng) {
     plan.cluster.members = rng.one_of(&[1, 3]);
     plan.cluster.row_us = Some(exactly(2_000));
@@ -88,8 +88,9 @@ pub(super) fn crash_in_defragmentation(plan: &mut Plan, rng: &mut Rng) {
     );
 }
 
-/// Generates a plan in which a new leader sends a second snapshot while the first is still in transit. The first
-/// snapshot contains a user that has since been deleted.
+/// Fills `plan` with a race between two snapshots. While one snapshot is still on its way to a lagging member, the
+/// leader changes, and the new leader sends a second snapshot. The first snapshot contains a user that was deleted
+/// before the second snapshot was taken.
 pub(super) fn replaced_snapshot(plan: &mut Plan, rng: &mut Rng) {
     (plan.cluster.election_ms, plan.cluster.heartbeat_ms) = TIMING_MS;
     (

@@ -20,17 +20,18 @@ use steps::up_to;
 /// Fraction of the generated plans that are dedicated to a slow network, slow disks or slow CPUs.
 const COST_PLAN_SHARE: f64 = 0.06;
 
-/// Fraction of the ordinary plans in which the network, disks and CPUs are moderately slow.
+/// Probability that a generated plan gets a moderately slow network, moderately slow disks and moderately slow CPUs.
+/// This does not apply to the plans that are dedicated to testing a slow cluster.
 const MODERATE_SHARE: f64 = 0.1;
 
-/// Decides whether to generate a plan that is dedicated to a slow network, slow disks or slow CPUs. The `jwt` and `v2`
-/// profiles have no such plans.
+/// Decides at random whether to generate a plan that is dedicated to testing a cluster with a slow network, slow disks
+/// or slow CPUs. Always returns `false` for the `jwt` and `v2` fuzzing profiles.
 pub(super) fn is_cost_plan(profile: FuzzProfile, rng: &mut Rng) -> bool {
     rng.chance(COST_PLAN_SHARE) && !matches!(profile, FuzzProfile::Jwt | FuzzProfile::V2)
 }
 
-/// For some seeds, limits the bandwidth and slows down disk syncs and CPUs. The slowdown is small enough to be safe
-/// with the shortest election timeout that plans use.
+/// In a random share of the plans, limits the network bandwidth and slows down the disk syncs and the CPUs. The
+/// slowdown is so small that even the shortest election timeout of a generated plan remains safe.
 pub(super) fn add_moderate(plan: &mut Plan, rng: &mut Rng) {
     if rng.chance(MODERATE_SHARE) {
         plan.network.bandwidth_kbit = Some(rng.between(2_000, 20_000));
@@ -39,8 +40,9 @@ pub(super) fn add_moderate(plan: &mut Plan, rng: &mut Rng) {
     }
 }
 
-/// Fills an empty plan with a workload for a slow network, slow disks or slow CPUs. `liveness` is used only if the plan
-/// enables auth.
+/// Fills the empty `plan` with a test of a cluster that has a slow network, slow disks or slow CPUs. `liveness` holds
+/// the login with which the simulator checks the cluster at the end of the run. It is used only if the plan enables
+/// auth.
 pub(super) fn plan(mut plan: Plan, liveness: LivenessCheck, rng: &mut Rng) -> Plan {
     match rng.between(1, 10) {
         1..=3 => links::high_latency(&mut plan, rng),

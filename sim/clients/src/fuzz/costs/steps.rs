@@ -29,8 +29,8 @@ pub(super) fn add_small_calls(plan: &mut Plan, rounds: u64, pause_ms: u64) {
     add_client(plan, "small", members, steps);
 }
 
-/// Adds a fault that begins `at_ms` milliseconds after the step with the label `label` has returned. If `label` is
-/// `None`, the time counts from the start of the clients.
+/// Adds a fault that begins `at_ms` milliseconds after the step labelled `label` has returned. If `label` is `None`,
+/// `at_ms` counts from the start of the clients.
 pub(super) fn add_fault(
     plan: &mut Plan,
     kind: FaultKind,

@@ -5,19 +5,22 @@ use crate::fuzz::steps::exactly;
 use crate::plan::{ClusterSpec, Fault, FaultKind, FaultTime, MessageFaultRates, RandomRange};
 use crate::rng::Rng;
 
-/// Fraction of the broad plans in which messages between members are lost, delayed or duplicated.
+/// Probability that a broad plan (a generated test plan with many workloads) gets a fault that drops, delays or
+/// duplicates messages between members.
 const SEED_SHARE: f64 = 0.2;
 
 /// Choices for the fraction of messages that are lost, duplicated or delayed.
 const FAULT_RATES: [f64; 4] = [0.0, 0.02, 0.1, 0.3];
 
-/// Latest start of the fault, in milliseconds.
+/// Latest start time of a fault that drops, delays or duplicates messages, in milliseconds after the clients have
+/// started.
 const AT_MS_MAX: u64 = 4_000;
-/// Longest duration of the fault, in milliseconds. Some of these faults last as long as the clients run.
+/// Longest duration of a fault that drops, delays or duplicates messages, in milliseconds. The value is so high that
+/// some of these faults last as long as the clients run.
 const FOR_MS_MAX: u64 = 6_000;
 
-/// For some seeds, adds a fault that drops, delays or duplicates messages. The fault goes at the end of the list, so
-/// that the random choices for the other faults stay the same.
+/// In a random share of the plans, adds a fault that drops, delays or duplicates messages. The new fault goes at the
+/// end of `faults`, so that the random choices for the other faults stay the same.
 pub(in crate::fuzz) fn add_broad(faults: &mut Vec<Fault>, cluster: &ClusterSpec, rng: &mut Rng) {
     if cluster.members == 1 || !rng.chance(SEED_SHARE) {
         return;
@@ -43,7 +46,8 @@ pub(in crate::fuzz) fn add_broad(faults: &mut Vec<Fault>, cluster: &ClusterSpec,
     });
 }
 
-/// Delays and reorders messages for the whole of a focused plan, and for some seeds also loses or duplicates them.
+/// Adds a fault that delays and reorders messages for the whole duration of a focused plan (a short generated test plan
+/// with one workload). In some plans, the fault also drops or duplicates messages.
 pub(super) fn add_focused(builder: &mut FocusedPlanBuilder, rng: &mut Rng) {
     let fates = MessageFaultRates {
         lost: rng.one_of(&[0.0, 0.1]),

@@ -11,12 +11,14 @@ use crate::plan::{FaultKind, LinkDirection, MemberSelector, RandomRange};
 use crate::rng::Rng;
 use gatehouse_judge::record::Op;
 
-/// The fault scenario of a focused plan.
+/// The pattern of faults in a focused plan, which is a short generated test plan with one workload. The name comes from
+/// Jepsen, where the nemesis is the part of a test that injects faults.
 #[derive(Clone, Copy)]
 pub(in crate::fuzz) enum Nemesis {
-    /// No faults, and a single member. Only the correctness of the responses is tested.
+    /// The plan has no faults and only a single member. It tests only whether the responses are correct.
     None,
-    /// The only member of a single-member cluster loses power. It has no peers from which to recover lost data.
+    /// The only member of a single-member cluster loses power and restarts, up to three times. The member has no peers
+    /// from which to recover lost data.
     Restarts,
     /// A member is unavailable for so long that it needs a snapshot to catch up. Afterwards it may become leader.
     Snapshot,
@@ -24,9 +26,9 @@ pub(in crate::fuzz) enum Nemesis {
     Lag,
     /// Messages between members are delayed and reordered.
     LateMessages,
-    /// Leadership is transferred repeatedly, with faults such as power losses during the transfers.
+    /// Raft leadership is transferred repeatedly. Faults such as power losses happen during the transfers.
     Elections,
-    /// All members lose power, and one restarts long before the others.
+    /// All members lose power at the same time. One member restarts long before the other members.
     Outage,
     /// A new member joins.
     Join,
@@ -157,8 +159,9 @@ fn snapshot(builder: &mut FocusedPlanBuilder, rng: &mut Rng) {
     }
 }
 
-/// Slows down the snapshot transfer to `lagging_member`, which becomes available again at `back_ms`. Then cuts the
-/// power of that member or of the leader.
+/// Interrupts the transfer of a snapshot to `lagging_member`. The transfer is slowed down, and then either
+/// `lagging_member` or the leader loses power. `back_ms` is the time at which `lagging_member` restarts and begins to
+/// catch up.
 fn interrupt_transfer(
     builder: &mut FocusedPlanBuilder,
     lagging_member: u64,

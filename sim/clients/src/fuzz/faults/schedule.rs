@@ -14,10 +14,11 @@ use crate::rng::Rng;
 /// Latest start of a fault, in milliseconds after the clients have started.
 const START_MS_MAX: u64 = 7_000;
 
-/// Choices for the longest duration of a fault, in milliseconds.
+/// Upper bounds on the duration of a fault, in milliseconds. For each fault, one bound is picked at random, and then a
+/// duration up to that bound.
 const LONGEST_MS: [u64; 3] = [300, 1_500, 4_000];
 
-/// Longest time for which all members are down, in milliseconds.
+/// Longest duration of a fault during which no member can serve requests, in milliseconds.
 const ALL_DOWN_MS_MAX: u64 = 700;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -69,8 +70,8 @@ const DISKS: [(u64, FaultChoice); 5] = [
 
 const CLOCKS: [(u64, FaultChoice); 2] = [(1, FaultChoice::ClockDrift), (1, FaultChoice::ClockJump)];
 
-/// Clock faults with increased weights. The `jwt` fuzzing profile uses them, because the expiry of JWTs depends on the
-/// members' clocks.
+/// The clock faults, each with a higher weight than usual, so that they are chosen more often. The `jwt` fuzzing
+/// profile uses these weights, because the expiry of a JWT depends on the members' clocks.
 const FREQUENT_CLOCK_FAULTS: [(u64, FaultChoice); 2] =
     [(6, FaultChoice::ClockDrift), (14, FaultChoice::ClockJump)];
 

@@ -8,17 +8,18 @@ use crate::plan::{
 use crate::rng::Rng;
 use gatehouse_judge::record::Op;
 
-/// Signing methods. The fast ones are listed twice, so that they are chosen more often.
+/// JWT signing methods from which a generated plan picks one. The fast methods are listed twice, so that they are
+/// picked more often.
 const METHODS: [&str; 6] = ["EdDSA", "EdDSA", "ES256", "ES256", "HS256", "RS256"];
 
-/// Choices for the token TTL, in seconds. The short ones expire during the run.
+/// Token TTLs from which a generated plan picks one, in seconds. With the short TTLs, tokens expire during the run.
 const TTLS_S: [u64; 5] = [2, 4, 10, 60, 300];
 
-/// Upper bound on the size of most clock jumps, in milliseconds. It is of the same order of magnitude as the token
-/// TTLs.
+/// Upper bound on the size of a clock jump, in milliseconds. It applies to most jumps, but not to all. The bound is of
+/// the same order of magnitude as the token TTLs.
 const JUMP_MS_MAX: i64 = 12_000;
 
-/// Switches a broad plan to JWTs.
+/// Changes a broad plan (a generated test plan with many workloads), so that it uses JWTs instead of simple tokens.
 pub(in crate::fuzz) fn add_broad(plan: &mut Plan, rng: &mut Rng) {
     let config = random_config(&plan.cluster, rng);
     adapt_logins(&mut plan.clients, &config, &plan.cluster, rng);
@@ -29,7 +30,8 @@ pub(in crate::fuzz) fn add_broad(plan: &mut Plan, rng: &mut Rng) {
     plan.cluster.signed_tokens = Some(config);
 }
 
-/// Switches a focused plan to JWTs.
+/// Changes a focused plan (a short generated test plan with one workload), so that it uses JWTs instead of simple
+/// tokens.
 pub(in crate::fuzz) fn add_focused(plan: &mut Plan, rng: &mut Rng) {
     let mut config = random_config(&plan.cluster, rng);
     // Use the fast method. Broad plans cover the others, which take longer than the rest of a call.
@@ -55,8 +57,9 @@ fn random_config(cluster: &ClusterSpec, rng: &mut Rng) -> JwtConfig {
     }
 }
 
-/// Returns whether `faults` permanently stop the only member that can issue tokens, after which no login can succeed.
-/// `docs/server.md`: "A member that has only the public key verifies tokens and does not issue them."
+/// Returns whether `faults` permanently stop the only member that can sign JWTs. After that, no login can succeed. The
+/// other members cannot help, as `docs/server.md` explains: "A member that has only the public key verifies tokens and
+/// does not issue them."
 fn loses_only_signer(config: &JwtConfig, cluster: &ClusterSpec, faults: &[Fault]) -> bool {
     let stops_member_1 = |fault: &Fault| match &fault.kind {
         FaultKind::Kill { member } | FaultKind::DiskRot { member, .. } => {
@@ -68,8 +71,8 @@ fn loses_only_signer(config: &JwtConfig, cluster: &ClusterSpec, faults: &[Fault]
         && faults.iter().any(stops_member_1)
 }
 
-/// Directs most logins to members that have the JWT signing key. In clients without `retry`, replaces some logins with
-/// a JWT that the client signs itself.
+/// Adapts the clients' login steps to JWTs. Most logins are directed to members that have the JWT signing key. In a
+/// client that does not set `retry`, some logins are replaced by a step in which the client signs its own JWT.
 fn adapt_logins(
     clients: &mut [ClientSpec],
     config: &JwtConfig,
@@ -93,8 +96,8 @@ fn adapt_logins(
     }
 }
 
-/// Replaces a login with an AuthStatus call. The client then signs a JWT for `user` itself, using the auth revision
-/// from the response.
+/// Turns the login `step` into an AuthStatus call. Instead of logging in, the client then signs its own JWT for `user`,
+/// with the auth revision from the AuthStatus response.
 fn replace_login_with_external_token(step: &mut PlanStep, user: String, rng: &mut Rng) {
     step.op = Op::AuthStatus {};
     step.when.issue = Some(ExternalJwt {
@@ -105,7 +108,8 @@ fn replace_login_with_external_token(step: &mut PlanStep, user: String, rng: &mu
     });
 }
 
-/// Limits most clock jumps to `JUMP_MS_MAX`, so that they are comparable to the token TTLs.
+/// Reduces most of the clock jumps in `faults` to less than `JUMP_MS_MAX`, so that their size is comparable to the
+/// token TTLs.
 fn limit_clock_jumps(faults: &mut [Fault], rng: &mut Rng) {
     for fault in faults {
         if let FaultKind::ClockJump { ms, .. } = &mut fault.kind

@@ -11,20 +11,22 @@ use crate::plan::{ClientSpec, PlanStep};
 use crate::rng::Rng;
 use gatehouse_judge::record::{Compare, Op, Operand};
 
-/// Fraction of the broad plans that have a client that sends boundary values to detect off-by-one errors.
+/// Probability that a broad plan (a generated test plan with many workloads) gets an extra client that sends boundary
+/// values, to detect off-by-one errors.
 const SEED_SHARE: f64 = 0.3;
 
 /// A range end that sorts after all keys of a plan.
 const KEYS_END: &str = "z";
 
-/// Duration of a watch, in milliseconds. It can be short, because the expected events exist when the watch starts.
+/// Time for which a watch stays open, in milliseconds. A short time is enough, because the expected events have already
+/// happened when the watch starts.
 const WATCH_MS: u64 = 40;
 
-/// For some seeds, adds a client that sends boundary values, where an off-by-one error changes the response. The client
-/// does one of the following:
+/// In a random share of the plans, adds a client that sends boundary values, where an off-by-one error changes the
+/// response. The client does one of the following:
 ///
 /// - watches from exactly the newest revision;
-/// - reads at and next to the compacted revision;
+/// - reads at the compacted revision and at the revisions next to it;
 /// - compares a missing key with an empty or zero value;
 /// - reads a range whose end is not after its start;
 /// - reads its own user record, which every user may do.
@@ -53,7 +55,8 @@ pub(in crate::fuzz) fn add_broad(setup: &[PlanStep], clients: &mut Vec<ClientSpe
     clients.push(new_client("surveyor", ANY_MEMBER, steps));
 }
 
-/// Returns watches from consecutive revisions, so that one of them starts at exactly the newest revision.
+/// Returns several watches whose start revisions are consecutive, beginning with `newest`. The aim is that one of the
+/// watches starts at exactly the store's newest revision.
 fn watches(newest: i64) -> Vec<Op> {
     let watch = |start_revision| Op::Watch {
         key: "a".into(),
@@ -64,8 +67,9 @@ fn watches(newest: i64) -> Vec<Op> {
     (newest..newest + 12).map(watch).collect()
 }
 
-/// Returns compactions, each followed by reads at the compacted revision and at the revisions directly before and after
-/// it. A value that was overwritten just after the compacted revision must still be readable at the compacted revision.
+/// Returns several compactions, each followed by three reads. One read is at the compacted revision, one at the
+/// revision before it, and one at the revision after it. The reads test that a value stays readable at the compacted
+/// revision if the next revision overwrote it.
 fn around_a_compaction(newest: i64, rng: &mut Rng) -> Vec<Op> {
     let mut ops = Vec::new();
     let mut revision = newest;
@@ -96,8 +100,8 @@ fn missing_key_comparisons(rng: &mut Rng) -> Vec<Op> {
         .collect()
 }
 
-/// Returns reads of key ranges whose end is equal to or before their start. The user who sends them may not read every
-/// key between the two bounds.
+/// Returns reads of key ranges whose end is equal to or before their start. These reads are sent by a user who lacks
+/// read permission on some of the keys between the two bounds.
 fn inverted_ranges() -> Vec<Op> {
     let ranges = [("c", "a"), ("a", "a"), ("d", "b"), ("b", "a")];
     ranges.map(|(key, end)| range_get(key, end, 0)).into()

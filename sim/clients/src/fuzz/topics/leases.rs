@@ -12,10 +12,11 @@ use crate::plan::{ClientSpec, MemberSelector, PlanStep, RandomRange, StepOptions
 use crate::rng::Rng;
 use gatehouse_judge::record::Op;
 
-/// Fraction of the broad plans that use leases.
+/// Probability that the clients of a broad plan (a generated test plan with many workloads) use leases.
 const SEED_SHARE: f64 = 0.3;
 
-/// Probability that a lease call is inserted before a step. The same probability decides whether a put gets a lease.
+/// Probability that a lease call is inserted before a client's step. The value is also used as the probability that a
+/// put attaches its key to a lease.
 const STEP_SHARE: f64 = 0.4;
 
 /// The kind of a generated lease call.
@@ -37,11 +38,12 @@ const KIND_WEIGHTS: [(u64, LeaseCallKind); 5] = [
     (1, LeaseCallKind::List),
 ];
 
-/// Minimum and maximum TTL of the leases granted in the set-up, in seconds. The leases outlast the set-up, but expire
-/// during most runs.
+/// Minimum and maximum TTL of the leases that a plan's set-up steps grant, in seconds. The leases are still alive when
+/// the set-up ends, but in most runs they expire while the clients are running.
 const INITIAL_TTL_S: (u32, u32) = (6, 12);
 
-/// For some seeds, adds leases to the set-up and lease calls to the clients.
+/// In a random share of the plans, adds set-up steps that grant leases, and inserts lease calls among the steps of the
+/// existing clients.
 pub(in crate::fuzz) fn add_broad(
     setup: &mut Vec<PlanStep>,
     clients: &mut [ClientSpec],
@@ -68,7 +70,8 @@ pub(in crate::fuzz) fn add_broad(
     }
 }
 
-/// Grants the initial leases in the set-up, before auth is enabled, and attaches some of the initial keys to them.
+/// Adds set-up steps that grant leases, and attaches some of the keys that the set-up writes to those leases. The new
+/// steps run before auth is enabled.
 fn add_initial_leases(setup: &mut Vec<PlanStep>, rng: &mut Rng) {
     // Insert before the first put. If there is no put, insert before AuthEnable, after which the set-up has no
     // permissions.
@@ -135,7 +138,8 @@ fn attach_leases(op: &mut Op, rng: &mut Rng) {
     }
 }
 
-/// Adds leases that are shared by users with different permissions and expire during the run.
+/// Adds clients that use leases. Users with different permissions share the same leases, and the leases expire during
+/// the run.
 pub(in crate::fuzz) fn add_focused(builder: &mut FocusedPlanBuilder, rng: &mut Rng) {
     grant_leases(builder, rng.between_i64(1, 2));
     let mut workload = WorkloadGenerator::new(0.7, rng);

@@ -9,27 +9,30 @@ use crate::rng::Rng;
 use gatehouse_judge::record::{GrantKind, Op};
 use gatehouse_judge::text::Text;
 
-/// Fraction of the broad plans that have a lock or an election.
+/// Probability that a broad plan (a generated test plan with many workloads) gets clients that compete for a lock or an
+/// election.
 const SEED_SHARE: f64 = 0.15;
 
-/// Offset added to a client's number to get the ID of the lease with which it takes the lock. It is above the lease IDs
-/// that other workloads use.
+/// Base of the lease IDs with which clients take the lock. A client's lease ID is this base plus the client's number.
+/// The base is higher than the lease IDs that other workloads use.
 const LEASE_ID_BASE: i64 = 100;
 
-/// Choices for the timeout of a Lock or Campaign, in milliseconds. Some calls acquire the lock in time and some do not.
+/// Timeouts from which the timeout of a Lock or Campaign call is chosen, in milliseconds. They differ so much that some
+/// calls acquire the lock in time and other calls time out.
 const ACQUIRE_TIMEOUTS_MS: [u64; 3] = [200, 1_000, 8_000];
 
 /// Longest pause before a step, in milliseconds.
 const PAUSE_MS: u64 = 400;
 
-/// Probability that the competing clients of a broad plan use an election (Campaign and Proclaim) instead of a lock.
+/// Probability that the competing clients of a generated plan use etcd's Election service (Campaign and Proclaim)
+/// instead of its Lock service.
 const ELECTION_SHARE: f64 = 0.4;
 
 /// Probability that a client unlocks or resigns. Otherwise the lock is released when the client's lease expires.
 const RELEASE_SHARE: f64 = 0.6;
 
-/// For some seeds, adds clients that compete for one lock or election. Some wait, some time out, and some let their
-/// leases expire.
+/// In a random share of the plans, adds clients that compete for one lock or one election of etcd's Lock and Election
+/// services. Some of the clients wait for their turn, some time out, and some let their leases expire.
 pub(in crate::fuzz) fn add_broad(clients: &mut Vec<ClientSpec>, rng: &mut Rng) {
     if !rng.chance(SEED_SHARE) {
         return;
@@ -64,9 +67,11 @@ fn contender_steps(lease: i64, is_election: bool, rng: &mut Rng) -> Vec<PlanStep
     steps
 }
 
-/// Returns a Lock and an Unlock call for `name`. If `election_values` is set, returns Campaign, Proclaim and Resign
-/// instead. Campaign and Proclaim carry the two values, and Resign carries `elected` as the create revision of the
-/// leader key.
+/// Returns the calls for one turn at the lock or election called `name`.
+///
+/// If `election_values` is `None`, the calls are Lock and Unlock. Otherwise they are Campaign, Proclaim and Resign.
+/// Campaign sends the first of the two values, and Proclaim sends the second. Resign sends `elected` as the create
+/// revision of the leader key.
 fn round_ops(
     name: &str,
     lease: i64,
@@ -106,14 +111,16 @@ fn round_ops(
     ]
 }
 
-/// Name of the lock or election in focused plans, and of the role that may use it.
+/// Name of the lock or election that the clients of a focused plan compete for. The role that gives access to the lock
+/// or election has the same name.
 const NAME: &str = "queue";
 
 /// The user and lease ID of each client that competes for the lock or election.
 const WAITERS: [(&str, i64); 4] = [("alice", 1), ("bob", 2), ("boss", 3), ("boss", 4)];
 
-/// Adds users who wait for a lock or an election while root revokes their leases, deletes their keys and changes
-/// their permissions.
+/// Adds clients that wait for a lock, or for leadership of an election in etcd's Election service. Also adds a `root`
+/// client that interferes with the waiting clients: it revokes their leases, deletes their keys and changes their
+/// permissions.
 pub(in crate::fuzz) fn add_focused(builder: &mut FocusedPlanBuilder, rng: &mut Rng) {
     builder.add_setup_step(Op::RoleAdd { role: name() });
     builder.add_setup_step(grant_queue_permission(GrantKind::Readwrite));
@@ -155,7 +162,8 @@ pub(in crate::fuzz) fn add_focused(builder: &mut FocusedPlanBuilder, rng: &mut R
     }
 }
 
-/// Returns the calls that acquire the lock or win the election once, and usually release it or resign afterwards.
+/// Returns the calls for one turn at a lock, or at an election of etcd's Election service if `is_election` is set. The
+/// calls first acquire the lock or win the election. In most cases, a final call then unlocks or resigns.
 fn acquire_and_release(is_election: bool, lease: i64, round: u64, rng: &mut Rng) -> Vec<Op> {
     let value_for = |text: &str| format!("{lease} {text} {round}");
     let values = is_election.then(|| ["stands", "leads"].map(value_for));

@@ -11,10 +11,11 @@ use crate::plan::{ClientSpec, ClusterSpec, MemberSelector, PlanStep, RandomRange
 use crate::rng::Rng;
 use gatehouse_judge::record::Op;
 
-/// Fraction of the broad plans that have maintenance calls.
+/// Probability that a broad plan (a generated test plan with many workloads) gets clients that make maintenance calls.
 const SEED_SHARE: f64 = 0.15;
 
-/// Choices for a client's longest pause, in milliseconds.
+/// Upper bounds on the pause between a client's calls, in milliseconds. Each client picks one of these bounds at
+/// random.
 const PAUSES_MS: [u64; 2] = [50, 800];
 
 #[derive(Clone, Copy, Debug)]
@@ -34,7 +35,8 @@ const KIND_WEIGHTS: [(u64, MaintenanceCallKind); 5] = [
     (2, MaintenanceCallKind::Compact),
 ];
 
-/// For some seeds, adds the maintenance clients. They are appended, so that the other clients keep their numbers.
+/// In a random share of the plans, adds clients that make maintenance calls. The new clients go at the end of
+/// `clients`, because a client's position in the list determines its random choices.
 pub(in crate::fuzz) fn add_broad(
     clients: &mut Vec<ClientSpec>,
     cluster: &ClusterSpec,
@@ -52,7 +54,8 @@ pub(in crate::fuzz) fn add_broad(
     }
 }
 
-/// Returns a client that logs in as `user`, or is anonymous if `user` is `None`.
+/// Returns a client that makes random maintenance calls, chosen from `choices`. The client logs in as `user`, or is
+/// anonymous if `user` is `None`.
 fn client(
     name: &str,
     user: Option<&str>,
@@ -95,8 +98,8 @@ fn op(kind: MaintenanceCallKind, cluster: &ClusterSpec, rng: &mut Rng) -> Op {
     }
 }
 
-/// Adds the maintenance workload to a single-member plan. The learners that it adds never start, so the one member
-/// remains a quorum on its own.
+/// Adds clients that make maintenance and membership calls to a plan with a single member. The clients add learners to
+/// the cluster, but those learners never start. The single member therefore remains a quorum on its own.
 pub(in crate::fuzz) fn add_focused(builder: &mut FocusedPlanBuilder, rng: &mut Rng) {
     builder.plan.cluster.spares = 2;
     let learner = |new| Op::MemberAdd { new, learner: true };

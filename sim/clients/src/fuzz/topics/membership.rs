@@ -11,7 +11,7 @@ use crate::plan::{ClientSpec, ClusterSpec, Fault, FaultKind, FaultTime, MemberSe
 use crate::rng::Rng;
 use gatehouse_judge::record::Op;
 
-/// Returns the fraction of the seeds that have a membership change.
+/// Returns the probability that a plan generated for `profile` changes the cluster's membership.
 fn seed_share(profile: FuzzProfile) -> f64 {
     match profile {
         FuzzProfile::Default => 0.2,
@@ -22,7 +22,8 @@ fn seed_share(profile: FuzzProfile) -> f64 {
     }
 }
 
-/// Number of attempts at each membership change. A change is rejected while members are unreachable or lagging.
+/// Number of times that a client attempts each membership change. One attempt is not enough, because the cluster
+/// rejects the change while members are unreachable or lagging.
 const ATTEMPTS: u64 = 3;
 
 /// Longest pause between two steps, in milliseconds.
@@ -35,8 +36,9 @@ enum MembershipChange {
     Replace,
 }
 
-/// For some seeds, adds a client that changes the membership, and the faults that go with the change. The client is
-/// appended, so that the other clients keep their numbers.
+/// In a random share of the plans, adds a client that changes the cluster's membership. Also adds the faults that the
+/// change needs, such as the start of the new member. The new client goes at the end of `clients`, because a client's
+/// position in the list determines its random choices.
 pub(in crate::fuzz) fn add_broad(
     profile: FuzzProfile,
     cluster: &mut ClusterSpec,
@@ -93,7 +95,8 @@ pub(in crate::fuzz) fn add_broad(
     }
 }
 
-/// Returns a fault that stops `member` permanently: a power loss, sometimes with disk corruption.
+/// Returns a fault that stops `member` permanently. The member loses power and never restarts. Sometimes its disk is
+/// corrupted too.
 fn permanent_failure(member: u64, rng: &mut Rng) -> Fault {
     let member = MemberSelector::One(member);
     let kind = if rng.chance(0.3) {
@@ -114,7 +117,7 @@ fn permanent_failure(member: u64, rng: &mut Rng) -> Fault {
     }
 }
 
-/// Returns a client that tries to remove members as alice, who is not an admin.
+/// Returns a client that logs in as the user `alice` and tries to remove members. That user is not an admin.
 fn unauthorised_client(cluster: &ClusterSpec, rng: &mut Rng) -> ClientSpec {
     let mut steps = vec![login_step("alice")];
     for _ in 0..rng.between(1, 4) {

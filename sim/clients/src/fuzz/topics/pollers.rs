@@ -9,11 +9,11 @@ use crate::plan::{ClientSpec, ClusterSpec, MemberSelector};
 use crate::rng::Rng;
 use gatehouse_judge::record::{HealthProbe, Op};
 
-/// Fraction of the broad plans that have a client that polls one member.
+/// Probability that a broad plan (a generated test plan with many workloads) gets a client that polls one member.
 const SEED_SHARE: f64 = 0.25;
 
-/// Time over which the polling client of a broad plan spreads its calls, in milliseconds. It equals the period in which
-/// faults can start.
+/// Time over which the polling client spreads its calls in a broad plan (a generated test plan with many workloads), in
+/// milliseconds. The plan's faults start within the same period.
 const BROAD_PLAN_MS: u64 = 7_000;
 
 /// Number of calls that a polling client makes after its login.
@@ -26,8 +26,8 @@ const PROBES: [HealthProbe; 4] = [
     HealthProbe::Livez,
 ];
 
-/// For some seeds, adds a client that polls a random member. The target may be a spare machine that has not joined the
-/// cluster yet.
+/// In a random share of the plans, adds a client that polls one randomly chosen member. The polled member may be a
+/// spare machine that has not joined the cluster yet.
 pub(in crate::fuzz) fn add_broad(
     clients: &mut Vec<ClientSpec>,
     cluster: &ClusterSpec,

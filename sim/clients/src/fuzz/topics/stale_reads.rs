@@ -11,7 +11,8 @@ use crate::plan::{MemberRole, MemberSelector, PlanStep};
 use crate::rng::Rng;
 use gatehouse_judge::record::Op;
 
-/// Adds reads of every kind that closely follow writes on other members, to detect stale reads.
+/// Adds clients that detect stale reads. They send reads of every kind shortly after other clients have written through
+/// other members.
 pub(in crate::fuzz) fn add_focused(builder: &mut FocusedPlanBuilder, rng: &mut Rng) {
     let mut workload = WorkloadGenerator::new(0.0, rng);
     for _ in 0..2 {
@@ -31,8 +32,8 @@ pub(in crate::fuzz) fn add_focused(builder: &mut FocusedPlanBuilder, rng: &mut R
 
 const ROUNDS: u64 = 5;
 
-/// Adds a client that makes a change through one member, then immediately sends another member a call that must see the
-/// change.
+/// Adds a client that makes a change through one member. The client then immediately calls another member, whose
+/// response must reflect the change.
 pub(in crate::fuzz) fn add_dependent_calls(builder: &mut FocusedPlanBuilder, rng: &mut Rng) {
     let lagging_member = builder.lagging_member.map_or(
         MemberSelector::Named(MemberRole::Follower),
@@ -55,7 +56,8 @@ pub(in crate::fuzz) fn add_dependent_calls(builder: &mut FocusedPlanBuilder, rng
     }
 }
 
-/// Generates calls that change the state, and one later call that must see those changes.
+/// Generates one test for a stale read. Returns the calls that change the cluster's state, and one later call that must
+/// see those changes.
 fn generate_round(round: u64, rng: &mut Rng) -> (Vec<Op>, Op) {
     let name = format!("new-{round}");
     let text = || name.as_str().into();

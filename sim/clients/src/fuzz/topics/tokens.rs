@@ -7,33 +7,36 @@ use crate::fuzz::steps::{ANY_MEMBER, after, after_pause, new_client};
 use crate::plan::{ClientSpec, RandomRange, SimpleTokenConfig};
 use crate::rng::Rng;
 
-/// Fraction of the broad plans that test token expiry.
+/// Probability that a broad plan (a generated test plan with many workloads) gets clients that test token expiry.
 const SEED_SHARE: f64 = 0.1;
 
-/// Token TTL in the broad plans that test token expiry, in milliseconds.
+/// TTL of simple tokens, in milliseconds, in a broad plan (a generated test plan with many workloads) that tests token
+/// expiry.
 const BROAD_TTL_MS: u64 = 2_000;
 
-/// Time for which a client leaves its token unused, so that the next use races with the token's expiry. It is slightly
-/// longer than the TTL.
+/// Time for which a client leaves its token unused, in milliseconds. This time is slightly longer than the token's TTL,
+/// so that the client's next call races with the token's expiry.
 const IDLE_UNTIL_EXPIRY_MS: RandomRange = RandomRange {
     low: BROAD_TTL_MS * 11 / 10,
     high: BROAD_TTL_MS * 12 / 10 + 50,
 };
 
-/// Time for which a client leaves its token unused, so that the token must have expired. A token must expire within 1.5
-/// TTLs of its last use, unless the leader has changed in that time.
+/// Time for which a client leaves its token unused, in milliseconds. After this time, the token has certainly expired.
+/// A token must expire within 1.5 times its TTL after its last use, unless the leader changes in the meantime.
 const IDLE_PAST_EXPIRY_MS: RandomRange = RandomRange {
     low: BROAD_TTL_MS * 2,
     high: BROAD_TTL_MS * 3,
 };
 
-/// Probability that the clients of a token-expiry workload use their tokens again only after the tokens must have
-/// expired.
+/// Probability that the clients of a token-expiry test stay idle until their tokens have certainly expired. Otherwise
+/// the clients use their tokens at about the time of expiry.
 const PAST_EXPIRY_SHARE: f64 = 0.3;
 
-/// For some seeds, shortens the token TTL and adds clients that use their tokens just before they expire. The member's
-/// proposal to refresh a token then races with the leader's proposal to expire it. In some plans, the clients instead
-/// wait until the tokens must have expired.
+/// In a random share of the plans, shortens the token TTL and adds clients that test token expiry.
+///
+/// Usually these clients use their tokens just before the tokens expire. The serving member then proposes to refresh a
+/// token while the leader proposes to expire it, and the two proposals race. In some plans, the clients instead wait
+/// until their tokens have certainly expired.
 pub(in crate::fuzz) fn add_broad(
     clients: &mut Vec<ClientSpec>,
     tokens: &mut SimpleTokenConfig,
@@ -63,7 +66,8 @@ pub(in crate::fuzz) fn add_broad(
     });
 }
 
-/// Token TTL in focused plans, in milliseconds.
+/// TTL of simple tokens in a focused plan (a short generated test plan with one workload) that tests tokens, in
+/// milliseconds.
 const FOCUSED_TTL_MS: u64 = 1_000;
 
 /// Adds users with several short-lived tokens each. Some tokens stay in use, some expire unused, and some are

@@ -14,14 +14,15 @@ use crate::plan::{ClientSpec, MemberSelector, PlanStep, RandomRange, StepOptions
 use crate::rng::Rng;
 use gatehouse_judge::record::Op;
 
-/// Fraction of the broad plans that have watches.
+/// Probability that a broad plan (a generated test plan with many workloads) gets clients that watch keys.
 const SEED_SHARE: f64 = 0.3;
 
-/// Maximum duration of a watch in a broad plan, in milliseconds. It is long enough for a busy admin client to make
-/// several auth changes.
+/// Maximum duration of a watch in a broad plan (a generated test plan with many workloads), in milliseconds. The
+/// duration is long enough for a busy admin client to make several auth changes while the watch is open.
 const FOR_MS_MAX: u64 = 3_000;
 
-/// For some seeds, adds clients that watch. They are appended, so that the other clients keep their numbers.
+/// In a random share of the plans, adds clients that watch keys. The new clients go at the end of `clients`, because a
+/// client's position in the list determines its random choices.
 pub(in crate::fuzz) fn add_broad(clients: &mut Vec<ClientSpec>, rng: &mut Rng) {
     if !rng.chance(SEED_SHARE) {
         return;

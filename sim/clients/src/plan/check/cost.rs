@@ -3,10 +3,11 @@
 use super::value::{CheckResult, invalid, latency};
 use crate::plan::Plan;
 
-/// Maximum of `network.bandwidth_kbit`: 100 Gbit/s.
+/// Maximum value of the plan field `network.bandwidth_kbit`. The maximum is 100 Gbit/s.
 const BANDWIDTH_KBIT_MAX: u64 = 100_000_000;
 
-/// Maximum of `cluster.row_us`, the CPU time per database row: one second.
+/// Maximum value of the plan field `cluster.row_us`, which is the CPU time per database row in microseconds. The
+/// maximum is one second.
 const ROW_US_MAX: u64 = 1_000_000;
 
 impl Plan {

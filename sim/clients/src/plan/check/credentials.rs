@@ -5,10 +5,11 @@ use crate::plan::jwt::METHODS;
 use crate::plan::{Plan, PlanStep};
 use gatehouse_judge::record::Op;
 
-/// Maximum JWT lifetime, in seconds. The value is ten days, which is more than a member's clock can be off in a plan.
+/// Maximum JWT lifetime that a plan may set, in seconds. The value is ten days. That is more than the largest error
+/// that a plan can give a member's clock.
 const TTL_S_MAX: u64 = 864_000;
 
-/// The CNs for which the simulator has client certificates.
+/// The common names (CNs) for which the simulator has client certificates.
 const CERTIFICATES: [&str; 4] = ["root", "alice", "bob", "nobody"];
 
 impl Plan {
@@ -40,7 +41,8 @@ impl Plan {
         members.try_for_each(|member| self.check_member(&field("verify_only"), *member))
     }
 
-    /// Checks each client's `certificate`. Only a few CNs have a built-in certificate.
+    /// Checks the `certificate` field of each client. The field must be one of the few common names (CNs) for which the
+    /// simulator has a certificate.
     pub(super) fn check_certificates(&self) -> CheckResult {
         for client in &self.clients {
             let Some(name) = &client.certificate else {

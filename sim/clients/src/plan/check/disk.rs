@@ -3,20 +3,21 @@
 use super::value::{CheckResult, invalid, latency};
 use crate::plan::{FaultKind, Plan, RandomRange};
 
-/// Maximum number of disk operations that a `power-cut` fault can wait for. This corresponds to a few thousand commits
-/// to disk.
+/// Maximum number of disk operations that a `power-cut` fault may let pass before it cuts the power. This many
+/// operations correspond to a few thousand commits to disk.
 const OPERATIONS_MAX: u64 = 100_000;
 /// Maximum number of bytes that one fault corrupts.
 const ROT_BYTES_MAX: u64 = 4_096;
-/// Maximum number of disk operations that one `disk-error` fault can make fail (its field `next`).
+/// Maximum number of disk operations that one `disk-error` fault can cause to fail. This is the upper limit for the
+/// fault's field `next`.
 const FAILING_MAX: u64 = 1_000_000;
 /// Maximum free space that a `disk-full` fault can leave on a disk, in bytes.
 const ROOM_BYTES_MAX: u64 = 1 << 30;
 
 impl Plan {
-    /// Checks that a quorum survives the plan's `disk-rot` and `disk-loss` faults. A member with a corrupted or lost
-    /// store may never return, and is not replaced. The targets of faults are not known in advance, so each fault is
-    /// assumed to hit a different member.
+    /// Checks that a quorum of members remains after the plan's `disk-rot` and `disk-loss` faults. A member whose store
+    /// is corrupted or lost may never return, and no other member replaces it. It is not known in advance which member
+    /// a fault will hit, so the check assumes that each fault hits a different member.
     pub(super) fn check_quorum_survives_data_loss(&self) -> CheckResult {
         let loses_store = |kind: &FaultKind| {
             matches!(kind, FaultKind::DiskRot { .. } | FaultKind::DiskLoss { .. })

@@ -29,10 +29,11 @@ use value::{CheckResult, invalid, latency, name, rate, span, time};
 pub const MEMBERS_MAX: u64 = 7;
 /// Maximum number of clients. Each is a task with a connection to every member.
 pub(super) const CLIENTS_MAX: u64 = 64;
-/// Minimum TTL of simple tokens, in heartbeat intervals. A member proposes the refresh of a used token up to four times
-/// per TTL, and can do so only on a raft tick.
+/// Minimum TTL of simple tokens, in heartbeat intervals. A member proposes to refresh a token that is in use up to four
+/// times per TTL. It can propose only on a raft tick, so the TTL must span enough ticks.
 pub(super) const TOKEN_TTL_HEARTBEATS_MIN: u64 = 10;
-/// Maximum number of steps in a plan, counting repetitions. Keeps histories within the checker's limits.
+/// Maximum number of steps in a plan. A repeated step counts once for each repetition. This limit keeps histories small
+/// enough for the checker.
 pub(super) const STEPS_MAX: u64 = 10_000;
 /// Maximum number of faults in a plan.
 pub(super) const FAULTS_MAX: usize = 1_000;
@@ -239,7 +240,8 @@ impl Plan {
         }
     }
 
-    /// Returns every step with a description of its position in the plan, for error messages.
+    /// Returns every step of the plan. Each step comes with a description of its position for use in error messages,
+    /// such as `setup, step 2`.
     fn steps(&self) -> impl Iterator<Item = (String, &PlanStep)> {
         let setup = self
             .setup
@@ -375,8 +377,9 @@ impl Plan {
         transaction::check(field, &step.op, 1)
     }
 
-    /// Validates the member number in `op`. Only a spare machine (one that is not an initial member) can be added or
-    /// promoted. Any machine can be removed, made leader or named in an alarm.
+    /// Validates the member number in `op`. A call that adds or promotes a member must name a spare machine, that is, a
+    /// machine that is not a member at the start. A call that removes a member, transfers leadership, or raises or
+    /// disarms an alarm may name any machine.
     fn check_target_member(&self, field: &str, op: &Op) -> CheckResult {
         let path = |name: &str| format!("{field}, {name}");
         match op {
@@ -458,8 +461,8 @@ impl Plan {
         Ok(())
     }
 
-    /// Checks that every user who logs in is created by some step. A login as any other user is rejected as a likely
-    /// typo, unless the login step sets `expect`.
+    /// Checks that each user who logs in is created by some step of the plan. A login as a user that no step creates is
+    /// probably a typo, so the plan is rejected. The exception is a login step that sets `expect`.
     fn check_users(&self) -> CheckResult {
         let created: BTreeSet<&str> = self
             .steps()

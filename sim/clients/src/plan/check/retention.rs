@@ -4,12 +4,13 @@ use super::value::{CheckResult, invalid};
 use crate::plan::Plan;
 use gatehouse_judge::record::Retention;
 
-/// Allowed retention times for automatic compaction, in milliseconds. The lower bound exists because members check for
-/// compaction ten times per retention period. The upper bound is the longest possible run, one hour.
+/// Range of retention times that a plan may set for automatic compaction, in milliseconds. The time cannot be very
+/// short, because a member checks ten times per retention period whether to compact. The upper bound is one hour, the
+/// duration of the longest possible run.
 const TIME_MS: std::ops::RangeInclusive<u64> = 100..=3_600_000;
 
-/// Maximum number of revisions that automatic compaction can retain. It equals the highest revision that a recorded
-/// test history can hold.
+/// Maximum number of revisions that a plan may tell automatic compaction to retain. The value equals the highest
+/// revision that a recorded test history can hold.
 const REVISIONS_MAX: u64 = u32::MAX as u64;
 
 impl Plan {

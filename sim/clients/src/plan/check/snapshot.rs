@@ -3,7 +3,8 @@
 use super::value::{CheckResult, invalid};
 use crate::plan::Plan;
 
-/// Maximum of `cluster.snapshot_part_bytes`. A part must fit in one request to a member.
+/// Maximum value of the plan field `cluster.snapshot_part_bytes`. Each part of a snapshot must fit in one request to a
+/// member.
 const PART_BYTES_MAX: usize = 1 << 20;
 
 impl Plan {

@@ -10,7 +10,8 @@ use super::value::{CheckResult, invalid};
 use gatehouse_judge::KeyRange;
 use gatehouse_judge::record::Op;
 
-/// Maximum number of comparisons in a transaction, and of operations in each branch. Equals the server's default.
+/// Maximum number of comparisons in a transaction. The same limit applies to the number of operations in each branch.
+/// The value equals the server's default limit.
 const TXN_OPS_MAX: usize = 128;
 /// Maximum nesting depth of transactions, counting the outermost. It is far more than real clients use, and far less
 /// than the nesting limit of a protobuf message.
@@ -19,8 +20,8 @@ const TXN_DEPTH_MAX: usize = 8;
 /// Maximum duration of a watch, in milliseconds. No run lasts longer.
 const WATCH_MS_MAX: u64 = 3_600_000;
 
-/// Validates `op` if it is a transaction, a read, a watch or a call that needs a lease ID. `depth` is the nesting depth
-/// of `op`, starting at 1.
+/// Validates the arguments of `op`. Only transactions, reads, watches and calls that need a lease ID are checked.
+/// `depth` is the nesting depth of `op`, which is 1 for an operation that is not inside a transaction.
 pub(super) fn check(field: &str, op: &Op, depth: usize) -> CheckResult {
     if let Op::Get { revision, .. } | Op::GetWith { revision, .. } = op
         && *revision < 0

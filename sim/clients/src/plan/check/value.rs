@@ -2,8 +2,8 @@
 
 use crate::plan::RandomRange;
 
-/// Upper limit for every duration and point in time in a plan, including the length of a run, in milliseconds of
-/// virtual time.
+/// Maximum value of every duration and every point in time in a plan, in milliseconds of virtual time. The limit also
+/// applies to the length of the whole run.
 const TIME_MS_MAX: u64 = 3_600_000;
 /// Maximum length of a name or label, in bytes.
 const NAME_BYTES_MAX: usize = 100;

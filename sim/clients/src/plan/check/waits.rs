@@ -5,7 +5,8 @@ use crate::plan::{ClientSpec, Plan, PlanStep};
 use std::collections::BTreeSet;
 
 impl Plan {
-    /// Checks for a deadlock by stepping through the clients without making their calls.
+    /// Checks that the plan's steps cannot deadlock by waiting for each other. The check walks through each client's
+    /// steps without making any calls.
     pub(super) fn check_waits(&self) -> CheckResult {
         let mut done: BTreeSet<&str> = self
             .setup
@@ -29,9 +30,11 @@ impl Plan {
     }
 }
 
-/// Removes steps from the front of each client's list until every client has finished or is blocked. `done` collects
-/// the labels of the removed steps. On a deadlock, returns the path of the first blocked step's wait field, and the
-/// label that it waits for.
+/// Simulates the clients' progress by removing each step that is not blocked from the front of its client's list. Stops
+/// when every client has finished or is blocked. The labels of the removed steps are added to `done`.
+///
+/// Returns `None` if all clients finish. On a deadlock, describes the first blocked step. The result then holds the
+/// location of the blocking field, such as `client "alice", step 2, wait_for`, and the label that the step waits for.
 fn advance<'p>(
     clients: &mut Vec<(&'p ClientSpec, &'p [PlanStep])>,
     done: &mut BTreeSet<&'p str>,

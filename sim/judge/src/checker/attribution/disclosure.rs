@@ -6,8 +6,8 @@ use crate::checker::pass::ReplayState;
 use crate::model::Refusal;
 use crate::record::{Outcome, Reply};
 
-/// Adds a remark to the violation message of a serializable read if the read returned data that was written after its
-/// caller had lost access.
+/// Adds a remark to `violation` if the serializable read `call` disclosed new data. Data is new if it was written after
+/// the caller had lost access. Otherwise the function returns `violation` unchanged.
 pub(crate) fn annotate(
     pass: &ReplayState<'_>,
     call: &ClientCall<'_>,

@@ -18,12 +18,14 @@ use crate::model::Refusal;
 use crate::record::{Op, Outcome};
 use reasons::ViolationReason;
 
-/// Whether the cluster accepted or rejected a call, paired with what the reference model expects.
+/// Two results for the same call: whether the reference model accepts or rejects the call, and what the cluster
+/// actually did.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct DecisionComparison {
-    /// Index of the call's log entry or, if it has none, the log index of the state from which it was answered.
+    /// Log index at which the call was accepted or rejected. This is the index of the call's log entry. If the call has
+    /// no log entry, it is the log index of the state from which the member answered the call.
     pub(crate) index: u64,
-    /// Whether the call was answered from a snapshot of the member's state (a read view), without a log entry.
+    /// Whether the member answered the call directly from its own state, without writing a log entry.
     pub(crate) from_view: bool,
     pub(crate) expected: Result<(), Refusal>,
     pub(crate) reported: Result<(), Refusal>,
@@ -88,10 +90,11 @@ pub(crate) fn wrong_decision(
     }
 }
 
-/// Builds the violation for a stale linearizable read, which missed a call that had returned before the read was sent.
+/// Builds the violation for a stale linearizable read. Such a read did not see the effect of a call that had returned
+/// before the read was sent.
 ///
-/// `expected` says whether the model accepts the read at the lowest log index that the read should have seen. It is
-/// `None` if the replay did not reach that index.
+/// `expected` says whether the reference model accepts the read in the oldest state that the read was allowed to see.
+/// It is `None` if the replay of the raft log did not reach that state.
 pub(crate) fn outdated_read(
     pass: &ReplayState<'_>,
     call: &ClientCall<'_>,
@@ -136,7 +139,8 @@ pub(crate) fn outdated_read(
     })
 }
 
-/// Returns the violated property and an explanation for a call that was allowed although the caller lacked permission.
+/// Classifies a call that was allowed although the caller lacked permission. Returns the id of the violated property,
+/// such as `P2`, and an explanation.
 fn wrongly_allowed(
     pass: &ReplayState<'_>,
     call: &ClientCall<'_>,
@@ -182,7 +186,8 @@ fn wrongly_allowed(
     (property, reasons::no_permission(pass, user, revocation))
 }
 
-/// Returns the violated property and an explanation for a call that was denied although the caller had permission.
+/// Classifies a call that was denied although the caller had permission. Returns the id of the violated property, such
+/// as `P3`, and an explanation.
 fn wrongly_refused(
     pass: &ReplayState<'_>,
     call: &ClientCall<'_>,
@@ -216,8 +221,9 @@ fn wrongly_refused(
     (property, reasons::has_permission(pass, user, last_grant))
 }
 
-/// Returns the violated property and an explanation for any other wrongly accepted or rejected call, where the mistake
-/// concerns the request itself and not the caller's permissions.
+/// Classifies a wrongly accepted or rejected call whose wrong result is not about the caller's permissions. An example
+/// is a call that succeeded although one of its preconditions failed. Returns the id of the violated property, such as
+/// `P1`, and an explanation.
 fn other_wrong_decision(
     pass: &ReplayState<'_>,
     call: &ClientCall<'_>,
@@ -271,8 +277,8 @@ fn describe_decision(decision: Result<(), Refusal>) -> String {
     }
 }
 
-/// Whether the call administers users, roles, the cluster or whether auth is enabled. Login and AuthStatus do not
-/// count, because any caller may send them.
+/// Whether the call is an administrative call. Such a call manages users, roles or the cluster, or turns auth on or
+/// off. Login and AuthStatus are not administrative calls, because any caller may send them.
 fn is_admin(op: &Op) -> bool {
     !matches!(
         op,
@@ -301,7 +307,8 @@ fn is_admin(op: &Op) -> bool {
     )
 }
 
-/// Whether the call is subject to the rule that user root exists and has role root while auth is enabled.
+/// Whether the call could break the following rule: while auth is enabled, the user root must exist and have the role
+/// root.
 fn affects_root(op: &Op) -> bool {
     match op {
         Op::UserDelete { user } => user == "root",

@@ -13,15 +13,18 @@ use std::collections::{BTreeMap, BTreeSet};
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct LostRoleAssignment {
     pub(crate) deleted: AuthChange,
-    /// The auth change that created a new user or role with the deleted name, if any.
+    /// The auth change that later created a user or role with the same name as the deleted one, if any.
     pub(crate) recreated: Option<AuthChange>,
 }
 
-/// Role assignments removed by deletions, by user and role.
+/// The role assignments that were removed because a user or a role was deleted. The map's key is the pair of the user
+/// name and the role name.
 type LostRoleAssignments = BTreeMap<(Text, Text), LostRoleAssignment>;
 
-/// Tests whether inherited roles would explain why `user` was allowed `op` at log index `index`. If `op` is allowed
-/// when a recreated user or role keeps the role assignments of its deleted namesake, returns such an assignment.
+/// Tests whether a particular bug would explain why `user` was wrongly allowed to execute `op` at log index `index`.
+///
+/// With this bug, a user or role that is deleted and then recreated gets its old role assignments back. If `op` would
+/// be allowed with the bug, the function returns one of the restored assignments. Otherwise it returns `None`.
 pub(crate) fn inherited_role(
     pass: &ReplayState<'_>,
     user: &str,
@@ -37,8 +40,11 @@ pub(crate) fn inherited_role(
     recreated.map(|(_, loss)| loss).next_back()
 }
 
-/// Returns the deletion of the user or of the role through which `user` lost `role`. Returns `None` if there was none
-/// up to log index `index`, or if the role was granted to or revoked from the user afterwards.
+/// Finds out whether `user` lost `role` because the user or the role was deleted, and returns that deletion. Only auth
+/// changes up to log index `index` are considered.
+///
+/// Returns `None` if there was no such deletion. Also returns `None` if a later call granted the role to the user or
+/// revoked it.
 pub(crate) fn lost_role(
     pass: &ReplayState<'_>,
     user: &str,
@@ -49,8 +55,10 @@ pub(crate) fn lost_role(
     losses.get(&(user.into(), role.into())).copied()
 }
 
-/// Simulates a bug in which a recreated user or role inherits the role assignments of its deleted namesake. Returns the
-/// resulting users and roles at log index `index`, and the assignments that deletions removed.
+/// Computes what the users and roles would be at log index `index` if the server had a particular bug. With this bug, a
+/// user or role that is deleted and then recreated gets its old role assignments back.
+///
+/// Returns those users and roles. Also returns the role assignments that were removed by deleting a user or a role.
 fn accounts_with_inheritance(
     pass: &ReplayState<'_>,
     index: u64,
@@ -95,8 +103,10 @@ fn removed_assignments(accounts: &AuthAccounts, op: &Op) -> BTreeSet<(Text, Text
     }
 }
 
-/// Simulates wrong inheritance: if `op` recreates a user or role, restores the role assignments that its deletion
-/// removed. An assignment is restored only if both its user and its role exist.
+/// Imitates a bug in which a recreated user or role gets its old role assignments back.
+///
+/// If `op` recreates a deleted user or role, the function restores the assignments that the deletion removed. An
+/// assignment is restored only if both its user and its role exist.
 fn restore_assignments(
     accounts: &mut AuthAccounts,
     losses: &mut LostRoleAssignments,

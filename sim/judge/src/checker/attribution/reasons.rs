@@ -13,7 +13,7 @@ const GRANTS_SHOWN: usize = 4;
 /// Text that explains a violation, and the numbers of the calls that it mentions.
 pub(crate) type ViolationReason = (String, Vec<u64>);
 
-/// Explains why the call's token is invalid at `index`.
+/// Builds the part of a violation message which explains why the call's token was invalid at log index `index`.
 pub(crate) fn invalid_token(
     pass: &ReplayState<'_>,
     call: &ClientCall<'_>,
@@ -53,7 +53,8 @@ pub(crate) fn invalid_token(
     }
 }
 
-/// Explains why a JWT is invalid at `index`.
+/// Builds the part of a violation message which explains why a JWT was invalid at log index `index`. `login` is the
+/// number of the call that issued the JWT.
 fn invalid_jwt(pass: &ReplayState<'_>, login: u64, index: u64) -> ViolationReason {
     let signed = pass.evidence.run.signed[&login];
     let (user, claim) = (&signed.user, signed.revision);
@@ -84,8 +85,11 @@ fn invalid_jwt(pass: &ReplayState<'_>, login: u64, index: u64) -> ViolationReaso
     }
 }
 
-/// Describes how the token of the login call `login` expired or was evicted. For an eviction, also returns the call
-/// number of the later login that caused it. Returns `None` if neither happened.
+/// Describes how a token expired or was evicted. `login` is the call number of the login that issued the token. Returns
+/// `None` if the token neither expired nor was evicted.
+///
+/// A token is evicted by a later login. In that case, the second value of the result is the call number of this later
+/// login.
 fn expired_or_evicted(pass: &ReplayState<'_>, login: u64) -> Option<(String, Option<u64>)> {
     let token = pass.model.token(login)?;
     let end = token.invalidation?;
@@ -107,8 +111,10 @@ fn expired_or_evicted(pass: &ReplayState<'_>, login: u64) -> Option<(String, Opt
     }
 }
 
-/// Explains that `user` lost a role when the user or the role was deleted, and that creating a new one with the same
-/// name does not restore it.
+/// Builds the part of a violation message which says that `user` lost a role through the auth change `deleted`. This
+/// change deleted either the user or the role.
+///
+/// If the change `recreated` created the same name again, the text adds that this does not restore the role.
 pub(crate) fn role_lost_by_deletion(
     pass: &ReplayState<'_>,
     user: &str,
@@ -126,7 +132,8 @@ pub(crate) fn role_lost_by_deletion(
     (text, calls.map(|change| change.call).collect())
 }
 
-/// Explains that `user` has no permission, because it was never granted or because the given change revoked it.
+/// Builds the part of a violation message which says that `user` had no permission. `revocation` is the auth change
+/// that removed the permission. It is `None` if the user never had the permission.
 pub(crate) fn no_permission(
     pass: &ReplayState<'_>,
     user: &str,
@@ -149,7 +156,9 @@ pub(crate) fn no_permission(
     }
 }
 
-/// Explains that `user` has permission, because the given change granted it or because the call needs none.
+/// Builds the part of a violation message which says that `user` had permission for a call. `grant` is the auth change
+/// that gave the permission, if there was one. If there was none and `user` is empty (an anonymous caller), the text
+/// says that the call needs no permission.
 pub(crate) fn has_permission(
     pass: &ReplayState<'_>,
     user: &str,
@@ -186,8 +195,8 @@ pub(crate) fn revision_not_stale(
     (text, vec![login])
 }
 
-/// Explains why the "revision of auth store is old" error is wrong for a call that has no JWT. The text names the last
-/// auth change up to log index `index`.
+/// Builds the part of a violation message which says that the error "revision of auth store is old" was wrong for a
+/// call without a JWT. The text names the last auth change up to log index `index`.
 fn unrelated_auth_change(
     pass: &ReplayState<'_>,
     call: &ClientCall<'_>,
@@ -210,7 +219,8 @@ fn unrelated_auth_change(
     (text, vec![last.call])
 }
 
-/// Formats up to `GRANTS_SHOWN` of the user's permissions for a violation message.
+/// Formats the permissions of `user` as a list for a violation message. The list shows at most `GRANTS_SHOWN`
+/// permissions.
 pub(crate) fn describe_grants(pass: &ReplayState<'_>, user: &str) -> String {
     let grants = pass.model.accounts().grants_of(user);
     let more = grants.len() > GRANTS_SHOWN;

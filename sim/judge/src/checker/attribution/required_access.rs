@@ -5,12 +5,12 @@
 use crate::model::{AuthAccounts, KeyRange};
 use crate::record::{GrantKind, Op};
 
-/// Read or write access to one key range that a call requires.
+/// One access that a call needs permission for: either a read or a write of one key range.
 #[derive(Clone, Debug)]
 pub(crate) struct RequiredAccess {
     pub(crate) key_range: KeyRange,
     pub(crate) to_write: bool,
-    /// Whether the access is required by a nested transaction.
+    /// Whether the operation that needs this access is inside a nested transaction.
     pub(crate) is_nested: bool,
 }
 
@@ -72,16 +72,19 @@ fn collect(op: &Op, depth: u32, needs: &mut Vec<RequiredAccess>) {
     }
 }
 
-/// Returns the key ranges that `op` needs to read or write but for which `user` lacks that permission.
+/// Returns the key accesses that `op` requires and that `user` has no permission for. Each access is a read or a write
+/// of one key range.
 pub(crate) fn lacking(accounts: &AuthAccounts, user: &str, op: &Op) -> Vec<RequiredAccess> {
     let lacks = |need: &RequiredAccess| !accounts.allows(user, need.to_write, &need.key_range);
     of(op).into_iter().filter(lacks).collect()
 }
 
-/// Whether every key range for which `user` lacks permission overlaps or adjoins a range that the user was granted. If
-/// so, a mistake at a range boundary would explain why `op` was wrongly allowed.
+/// Whether a mistake at a key range boundary would explain why `op` was wrongly allowed. The function looks at the key
+/// ranges that `op` needs and that `user` has no permission for. Each of them must overlap or adjoin a range that the
+/// user was granted.
 ///
-/// Returns `false` if such a range is in a nested transaction, because that points to a bug in the handling of nesting.
+/// Returns `false` if one of these ranges is in a nested transaction. The likely cause is then a bug in the handling of
+/// nested transactions.
 pub(crate) fn is_missing_at_boundary(accounts: &AuthAccounts, user: &str, op: &Op) -> bool {
     let lacking = lacking(accounts, user, op);
     let at_boundary = |need: &RequiredAccess| {
@@ -91,9 +94,12 @@ pub(crate) fn is_missing_at_boundary(accounts: &AuthAccounts, user: &str, op: &O
     !lacking.is_empty() && lacking.iter().all(at_boundary)
 }
 
-/// Whether a mistake at a range boundary could explain why `op` was wrongly denied. This is so if `op` needs a key
-/// range that is permitted only by several grants together, by a grant without an upper bound, or by a grant that the
-/// server may merge with an adjacent one.
+/// Whether a mistake at a key range boundary could explain why `op` was wrongly denied.
+///
+/// This is the case if `op` needs a key range that `user` may access only in one of these ways:
+/// - through several permissions together,
+/// - through a permission whose range has no upper bound,
+/// - through a permission that the server may merge with an adjacent permission.
 pub(crate) fn is_covered_at_boundary(accounts: &AuthAccounts, user: &str, op: &Op) -> bool {
     of(op).iter().any(|need| {
         let held = granted_ranges(accounts, user, need.to_write);
@@ -105,8 +111,8 @@ pub(crate) fn is_covered_at_boundary(accounts: &AuthAccounts, user: &str, op: &O
     })
 }
 
-/// Returns the key ranges that `user` may write (if `to_write` is true) or read (otherwise), one for each granted
-/// permission.
+/// Returns the key ranges that `user` has been granted, with one range for each permission. If `to_write` is true,
+/// these are the ranges that the user may write. Otherwise they are the ranges that the user may read.
 fn granted_ranges(accounts: &AuthAccounts, user: &str, to_write: bool) -> Vec<KeyRange> {
     let unwanted = if to_write {
         GrantKind::Read

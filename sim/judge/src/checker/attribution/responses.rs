@@ -80,7 +80,8 @@ pub(crate) fn compare(
     })
 }
 
-/// Whether a UserGet response lists a role that the user lost when the user or the role was deleted.
+/// Whether the UserGet response `actual` lists a role that the user should no longer have, because either the user or
+/// the role was deleted earlier.
 fn shows_lost_role(pass: &ReplayState<'_>, op: &Op, actual: &Reply, index: u64) -> bool {
     let Op::UserGet { user } = op else {
         return false;

@@ -7,7 +7,8 @@ use std::collections::BTreeMap;
 /// Every member's applied index over time.
 #[derive(Debug, Default)]
 pub(crate) struct AppliedIndices {
-    /// For each member, the events that set its applied index, with the new index.
+    /// For each member, the history of its applied index. Each element holds an event that changed the applied index,
+    /// and the new value.
     members: BTreeMap<u64, Vec<(EventPosition, u64)>>,
 }
 
@@ -30,14 +31,14 @@ impl AppliedIndices {
         indices
     }
 
-    /// Returns the member's applied index just before `event`.
+    /// Returns the applied index that `member` had just before the history event numbered `event`.
     pub(crate) fn of_member(&self, member: u64, event: usize) -> u64 {
         self.members
             .get(&member)
             .map_or(0, |steps| index_before(steps, event))
     }
 
-    /// Returns the highest index that the member which handled `call` had applied at any time during the call.
+    /// Returns the highest applied index that the member handling `call` reached while the call was in progress.
     pub(crate) fn max_during(&self, call: &ClientCall<'_>) -> u64 {
         let steps = self
             .members
@@ -51,8 +52,8 @@ impl AppliedIndices {
             .fold(index_before(steps, call.invoked.event), u64::max)
     }
 
-    /// Returns the first event, at or after the event numbered `event`, in which `member` reports an applied index of
-    /// at least `index`.
+    /// Returns the first history event in which `member` reports an applied index of at least `index`. The search
+    /// starts at the event numbered `event`, and includes this event.
     pub(crate) fn first_reaching(
         &self,
         member: u64,
@@ -71,7 +72,7 @@ impl AppliedIndices {
         self.members.get(&member)?.last().copied()
     }
 
-    /// Returns the first event at which any member had applied an index above `index`.
+    /// Returns the first history event in which any member applied a log index higher than `index`.
     pub(crate) fn first_beyond(&self, index: u64) -> Option<EventPosition> {
         let beyond = self.members.values().filter_map(|steps| {
             let mut steps = steps.iter();
@@ -80,7 +81,7 @@ impl AppliedIndices {
         beyond.map(|(at, _)| *at).min()
     }
 
-    /// Returns the highest applied index of any member just before `event`.
+    /// Returns the highest applied index that any member had just before the history event numbered `event`.
     pub(crate) fn max_before(&self, event: usize) -> u64 {
         let members = self
             .members

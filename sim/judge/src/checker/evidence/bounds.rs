@@ -9,68 +9,80 @@ use crate::dense_map::DenseMap;
 use crate::record::{History, Op, Outcome, What};
 use std::collections::BTreeMap;
 
-/// Bounds on the log indices whose state a call may have seen.
+/// The lowest and highest raft log indices whose state one call may have seen. There are several lower bounds, because
+/// they depend on the kind of call.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct CallIndexBounds {
-    /// Lower bound for a linearizable call: the highest log index of any call that returned before this call was sent.
+    /// Lowest log index whose state this call may see if the call is linearizable. This is the highest log index among
+    /// the calls that had returned before this call was sent.
     pub(crate) low: u64,
-    /// Lower bound for a read that skips ReadIndex: the minimum of `low` and the member's applied index when the call
-    /// was sent.
+    /// Lowest log index whose state the call may see if the member answers it without a ReadIndex. It is the smaller of
+    /// two values: the field `low`, and the member's applied index when the call was sent.
     pub(crate) local_low: u64,
-    /// Lowest log index from which the member may answer this call. It is the highest index that the member had served
-    /// before the call was sent, even before a restart. It is also at least the highest index that the cluster had
-    /// acknowledged when the member first started.
+    /// Lowest log index from which the member may answer this call, even if the call is serializable. It is the larger
+    /// of two values.
+    ///
+    /// The first value is the highest index that the member had served before the call was sent. A restart of the
+    /// member does not reset this value. The second value is the highest index that the cluster had acknowledged when
+    /// the member started for the first time.
     pub(crate) floor: u64,
     /// Highest index that any member had applied when the call returned.
     pub(crate) high: u64,
 }
 
-/// A stale linearizable read: it did not see a call that had returned before the read was sent.
+/// A linearizable read that returned stale data. The read did not see the effect of a call that had returned before the
+/// read was sent.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct OutdatedRead {
-    /// Number of the call that the read should have seen.
+    /// Call number of an earlier call whose effect the read should have seen but did not see.
     pub(crate) unseen: u64,
     /// Log index of the state from which the read was answered.
     pub(crate) index: u64,
 }
 
-/// The range of log indices that each call may have seen according to real-time order, and the linearizable reads that
-/// were served from an index below their range.
+/// For each call, the range of log indices whose state the call may have seen. The range follows from the times at
+/// which the call was sent and returned.
+///
+/// The struct also lists the stale linearizable reads, which were served from a log index below their range.
 #[derive(Debug, Default)]
 pub(crate) struct RealTimeBounds {
     windows: DenseMap<CallIndexBounds>,
-    /// Linearizable reads that were answered from a stale state, by call number. The log replay later determines which
-    /// property each one violates.
+    /// Linearizable reads that were answered from a stale state, by call number. Each of them is a violation. The
+    /// replay of the raft log later determines which correctness property it violates.
     pub(crate) outdated_reads: BTreeMap<u64, OutdatedRead>,
 }
 
-/// A call's position in the linearization order: either the log entry at `index`, or a read of the state just after
-/// that entry.
+/// A call's position in the linearization order. A call that has a log entry is positioned at that entry, whose log
+/// index is `index`. A read has no log entry, and is positioned just after the entry at `index`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct LogPosition {
     pub(crate) index: u64,
     after: bool,
 }
 
-/// The highest log indices seen so far during the scan of a history that computes the calls' index bounds.
+/// The highest log indices that have been applied, served and acknowledged up to some point of a history. The checker
+/// updates them event by event, while it computes which log indices each call may have seen.
 #[derive(Default)]
 struct BoundsScanState {
-    /// Highest log position of any call that has returned, and that call's number.
+    /// The call that is latest in the linearization order among the calls that have returned so far. The tuple holds
+    /// the call's position in this order and its call number.
     answered: Option<(LogPosition, u64)>,
     /// Highest index that any member has applied.
     applied: u64,
     /// Applied index of each member.
     applied_by: BTreeMap<u64, u64>,
-    /// Highest index that each member has served.
+    /// For each member, the highest log index whose state the member has shown to a client in a response.
     served_by: BTreeMap<u64, u64>,
-    /// For each member, the highest log index that the cluster had acknowledged to a client when that member first
-    /// started.
+    /// For each member, how far the cluster had progressed when the member started for the first time. The value is the
+    /// highest log index that had been acknowledged to any client at that moment.
     joined_at: BTreeMap<u64, u64>,
 }
 
 impl RealTimeBounds {
-    /// Computes the range of log indices that each call may have seen, and reports log entries whose order contradicts
-    /// real-time order.
+    /// Scans the history and computes, for each call, the range of log indices whose state the call may have seen.
+    ///
+    /// The scan also reports a violation if the log order contradicts real time. This happens if a call is sent after
+    /// another call has returned, but comes before that call in the log.
     pub(crate) fn sweep(
         history: &History,
         run: &RunCalls<'_>,
@@ -114,7 +126,7 @@ impl RealTimeBounds {
         bounds
     }
 
-    /// Returns the bounds on the log indices whose state the call numbered `call` may have seen.
+    /// Returns the lowest and highest log indices whose state a call may have seen. `call` is the call's number.
     pub(crate) fn of_call(&self, call: u64) -> CallIndexBounds {
         self.windows.get(&call).copied().unwrap_or_default()
     }
@@ -162,7 +174,8 @@ impl RealTimeBounds {
 }
 
 impl BoundsScanState {
-    /// Returns the highest log index of any call that has returned.
+    /// Returns the highest log index that has been acknowledged to a client so far. This is the highest log index among
+    /// the calls that have returned.
     fn acknowledged(&self) -> u64 {
         self.answered.map_or(0, |(position, _)| position.index)
     }
@@ -181,8 +194,11 @@ impl BoundsScanState {
     }
 }
 
-/// Returns the highest log index whose state the call's response revealed to the client. That is the index from which a
-/// read was served, the index of the call's log entry, or the index of the last event that a watch delivered.
+/// Returns the highest log index whose state the client has seen through this call's response.
+///
+/// - For a read, this is the index from which the read was served.
+/// - For a call with a log entry, this is the index of that entry.
+/// - For a watch, this is the index of the last event that the watch delivered.
 fn revealed_index(call: &ClientCall<'_>, log: &AgreedLog<'_>) -> u64 {
     let view = call.served.map(|served| served.index);
     let last_event = match call.known_outcome() {
@@ -202,7 +218,8 @@ fn revealed_index(call: &ClientCall<'_>, log: &AgreedLog<'_>) -> u64 {
         .unwrap_or(0)
 }
 
-/// Returns the call's log position, or `None` if it has none or need not be linearizable.
+/// Returns the call's position in the linearization order, which follows from its log index. Returns `None` if the call
+/// has no log index, or if the call need not be linearizable.
 pub(crate) fn log_position(call: &ClientCall<'_>, log: &AgreedLog<'_>) -> Option<LogPosition> {
     if let Some(entry) = log.deciding_entry(call.number) {
         let is_login = matches!(call.op, Op::Login { .. });

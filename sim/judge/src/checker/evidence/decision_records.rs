@@ -7,12 +7,16 @@ use super::run::{ClientCall, RunCalls};
 use crate::checker::findings::CheckFindings;
 use crate::record::Op;
 
-/// Maximum number of times that a member may evaluate one call against its current state. Most calls are evaluated
-/// once. A login may be retried, and gives up after this many attempts. A higher count indicates an endless retry loop.
+/// Maximum number of times that a member may evaluate one call against its current state. A higher count indicates an
+/// endless retry loop.
+///
+/// Most calls are evaluated only once. A member may retry a login, but gives up after this many attempts.
 const EVALUATIONS_MAX: u64 = 8;
 
-/// Checks that each successful call has either a log entry or a record of the state from which it was served, and that
-/// no call was evaluated more than `EVALUATIONS_MAX` times.
+/// Checks that the history records where each successful call was decided. The call must have a log entry, or a member
+/// must have recorded the state from which it served the call.
+///
+/// The function also checks that no member evaluated a call more than `EVALUATIONS_MAX` times.
 pub(crate) fn check(run: &RunCalls<'_>, log: &AgreedLog<'_>, findings: &mut CheckFindings) {
     for call in run.calls.values() {
         if call.evaluations > EVALUATIONS_MAX {

@@ -44,7 +44,8 @@ fn headline(run: &RunCalls<'_>, call: &ClientCall<'_>, violation_kind: Violation
     }
 }
 
-/// Formats the start of a violation message: a short summary, a colon and a description of the affected call.
+/// Formats the start of a violation message. The text consists of a short summary of the violation, a colon, and a
+/// description of the call `affected`.
 pub(crate) fn headline_with_call(
     run: &RunCalls<'_>,
     affected: &ClientCall<'_>,

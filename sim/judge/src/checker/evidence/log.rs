@@ -11,11 +11,12 @@ use crate::record::{Applied, Event, History, Installed, Op, What};
 use crate::words;
 use std::collections::BTreeMap;
 
-/// Kinds of log entries that do not come from a v3 client call: token refreshes and expiries, lease expiries and
-/// checkpoints, the attributes that a member publishes after joining, automatic compactions and cluster version
-/// updates.
+/// Kinds of log entries that do not come from a client's call to the v3 API.
 ///
-/// v2 requests are listed too, because they do not affect the v3 state and are checked separately.
+/// The cluster proposes most of them by itself: token refreshes, token expiries, lease expiries, lease checkpoints,
+/// automatic compactions, updates of the cluster version, and the attributes that a member publishes after it joins.
+///
+/// Requests to the v2 API are listed too. They do not affect the v3 state, and they are checked separately.
 pub(crate) const INTERNAL_KINDS: [&str; 8] = [
     "token-refresh",
     "token-expire",
@@ -30,9 +31,9 @@ pub(crate) const INTERNAL_KINDS: [&str; 8] = [
 /// One entry of the raft log, as reconstructed from the records of all members.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct AgreedLogEntry<'h> {
-    /// Record of the first member that applied the entry.
+    /// The description of this log entry that was recorded by the first member to apply it.
     pub(crate) applied: &'h Applied,
-    /// Event at which the entry was first applied.
+    /// The history event in which the first member applied this log entry.
     pub(crate) first_applied: EventPosition,
     /// Number of the client call that proposed this log entry. `None` for entries that raft or the cluster created
     /// itself.
@@ -50,19 +51,20 @@ impl AgreedLogEntry<'_> {
 #[derive(Debug, Default)]
 pub(crate) struct AgreedLog<'h> {
     entries: DenseMap<AgreedLogEntry<'h>>,
-    /// Index of the initial, empty state. The first entry follows it.
+    /// Log index of the cluster's initial, empty state. The first log entry has the next index.
     pub(crate) base: u64,
-    /// Last index up to which the log has no gaps and all members agree.
+    /// Last log index that can be checked. Up to this index, the log has no gaps and all members agree on every entry.
     pub(crate) end: u64,
     /// Index of each call's first log entry, by call number.
     by_call: DenseMap<u64>,
-    /// For each call that has more than one log entry, the indices of all its entries.
+    /// Log indices of the calls that appear more than once in the raft log. The map's key is the call number, and the
+    /// value lists the indices of all entries of that call.
     repeated: BTreeMap<u64, Vec<u64>>,
 }
 
 impl<'h> AgreedLog<'h> {
-    /// Builds the log from the entries that the members reported as applied. Reports disagreements, gaps and duplicates
-    /// to `findings`.
+    /// Builds one raft log by merging the entries that each member reported as applied. Reports a problem to `findings`
+    /// if members disagree about an entry, if an entry is missing, or if an entry is applied twice.
     pub(crate) fn merge(
         history: &'h History,
         run: &RunCalls<'h>,
@@ -108,8 +110,10 @@ impl<'h> AgreedLog<'h> {
         self.entries.values()
     }
 
-    /// Returns the log entry that determined a call's outcome: the accepted entry, or else the last rejected one. Login
-    /// entries that only caused a retry are ignored.
+    /// Returns the log entry that determined the outcome of the call numbered `call`.
+    ///
+    /// A call can have several log entries. If one of them was accepted, that entry is returned. Otherwise the last
+    /// rejected entry is returned. An entry that only made a login start again is ignored.
     pub(crate) fn deciding_entry(&self, call: u64) -> Option<&AgreedLogEntry<'h>> {
         let first = self.by_call.get(&call)?;
         let indices = match self.repeated.get(&call) {
@@ -167,8 +171,10 @@ impl<'h> AgreedLog<'h> {
         }
     }
 
-    /// Returns the number of the call that proposed a log entry. If the entry matches no recorded proposal, reports
-    /// that and ends the checkable part of the log before it.
+    /// Returns the number of the call that proposed the log entry `applied`.
+    ///
+    /// If the entry matches no proposal in the history, the function reports this to `findings`. It also marks the log
+    /// as uncheckable from this entry on.
     fn match_call(
         &mut self,
         position: EventPosition,
@@ -206,8 +212,10 @@ impl<'h> AgreedLog<'h> {
         proposal.map(|(call, _)| *call)
     }
 
-    /// Determines the part of the log that can be checked. Sets `base` to `first_start`, and lowers `end` to just
-    /// before the first missing index or the first entry whose term decreases.
+    /// Determines the range of log indices that can be checked, and stores it in the fields `base` and `end`.
+    ///
+    /// The range starts at `first_start`. It ends before the first missing index, or before the first entry whose term
+    /// is lower than the term of the previous entry.
     fn find_extent(&mut self, first_start: u64, findings: &mut CheckFindings) {
         self.base = first_start;
         let mut contiguous = self.base;
@@ -233,7 +241,8 @@ impl<'h> AgreedLog<'h> {
         self.end = self.end.min(contiguous);
     }
 
-    /// Checks that each call takes effect at most once, even under different request ids.
+    /// Checks that each call takes effect at most once. This must hold even if the call was proposed to raft several
+    /// times under different request ids.
     fn check_at_most_once(&self, run: &RunCalls<'_>, findings: &mut CheckFindings) {
         for (call, indices) in &self.repeated {
             let entries = indices.iter().map(|index| &self.entries[index]);
@@ -251,11 +260,13 @@ impl<'h> AgreedLog<'h> {
     }
 }
 
-/// Tracks each member's applied index, to check that it applies entries in sequence.
+/// Checks that each member applies the log entries in order, without skipping or repeating one. To do so, it tracks
+/// each member's applied index.
 #[derive(Debug, Default)]
 struct MemberProgress {
     applied: BTreeMap<u64, u64>,
-    /// Lowest applied index that any member had on disk at its first start.
+    /// Applied index at which the cluster began. Each member has an applied index on disk when it starts for the first
+    /// time, and this is the lowest of those values.
     first_start: Option<u64>,
 }
 
@@ -282,7 +293,8 @@ impl MemberProgress {
         findings.violation(position.event, "P11", &sentence, Vec::new());
     }
 
-    /// Records an installed snapshot. It may skip entries, but must advance the applied index.
+    /// Records that a member installed a raft snapshot. The snapshot may make the member skip log entries. Reports a
+    /// violation if the snapshot does not raise the member's applied index.
     fn install(
         &mut self,
         position: EventPosition,
@@ -317,7 +329,8 @@ impl MemberProgress {
     }
 }
 
-/// Describes the first field in which two members' records of the same index differ.
+/// Compares what two members recorded for the same log entry. Returns a description of the first field that differs, or
+/// `None` if the records are equal.
 fn difference(one: &Applied, other: &Applied) -> Option<String> {
     if is_same(one, other) {
         return None;
@@ -377,7 +390,7 @@ fn difference(one: &Applied, other: &Applied) -> Option<String> {
     Some(format!("{name} `{one}` and `{other}`"))
 }
 
-/// Whether two members' records of one index are equal.
+/// Whether two members recorded the same data for one log entry.
 fn is_same(one: &Applied, other: &Applied) -> bool {
     let Applied {
         member: _,
@@ -412,8 +425,10 @@ fn is_same(one: &Applied, other: &Applied) -> bool {
         && *lease == other.lease
 }
 
-/// Whether the `kind` recorded for a log entry matches `op`. The kind is the operation's name in history files, except
-/// that a login has etcd's name `authenticate`.
+/// Whether a log entry of the kind `kind` can belong to a call with the operation `op`.
+///
+/// Normally `kind` must equal the name that history files use for the operation. The entry of a login can also have
+/// etcd's name `authenticate`.
 fn has_kind(op: &Op, kind: &str) -> bool {
     words::op_name(op) == kind
         || matches!(

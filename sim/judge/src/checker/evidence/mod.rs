@@ -23,8 +23,10 @@ use crate::checker::findings::CheckFindings;
 use crate::clocks::MemberClocks;
 use crate::record::{History, Op, TokenRules};
 
-/// A history with the lookup structures that all checks share: its calls, the merged raft log, the log indices that
-/// each call may have seen, and the members' clocks. It is read-only.
+/// A history together with the read-only lookup structures that all checks share.
+///
+/// These structures are the table of calls, the raft log merged from all members, the range of log indices that each
+/// call may have seen, and the members' clocks.
 #[derive(Debug)]
 pub(crate) struct IndexedHistory<'h> {
     pub(crate) history: &'h History,
@@ -36,7 +38,8 @@ pub(crate) struct IndexedHistory<'h> {
 }
 
 impl<'h> IndexedHistory<'h> {
-    /// Indexes the history and reports inconsistencies to `findings`.
+    /// Builds the lookup structures for `history`. Any inconsistency that is found in the history on the way is
+    /// reported to `findings`.
     pub(crate) fn gather(
         history: &'h History,
         run: &'h RunCalls<'h>,
@@ -64,8 +67,11 @@ impl<'h> IndexedHistory<'h> {
         self.history.header.tokens
     }
 
-    /// Returns the log index of the state from which a member answered `call` without a log entry. Returns `None` if
-    /// the call has a log entry, or if that state does not determine the expected response.
+    /// Returns the log index of the state from which a member answered `call`, for a call that has no log entry. The
+    /// checker can then compare the response with this state.
+    ///
+    /// Returns `None` if the call has a log entry. Also returns `None` if the state does not determine the expected
+    /// response, as for a login.
     pub(crate) fn view_index(&self, call: &ClientCall<'_>) -> Option<u64> {
         if self.log.deciding_entry(call.number).is_some() || matches!(call.op, Op::Login { .. }) {
             return None;

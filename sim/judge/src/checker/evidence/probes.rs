@@ -15,8 +15,11 @@ struct MemberStateHashes {
     digest: u64,
 }
 
-/// Checks that members at the same applied index reported equal state hashes, and that each member's running hash of
-/// applied entries matches the one recorded for that log index.
+/// Checks the hashes that the simulator read from the members during the run. Two members at the same applied index
+/// must have equal state hashes.
+///
+/// Each member also keeps a running hash of the entries that it has applied. This hash must equal the hash that was
+/// recorded with the log entry at the same index.
 pub(crate) fn check(history: &History, log: &AgreedLog<'_>, findings: &mut CheckFindings) {
     let mut first: BTreeMap<u64, MemberStateHashes> = BTreeMap::new();
     for (event, Event { what, .. }) in history.events.iter().enumerate() {

@@ -11,13 +11,13 @@ use std::collections::BTreeMap;
 /// time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct EventPosition {
-    /// Number of the event, counted from 0.
+    /// Index of the event in the history, counted from 0.
     pub(crate) event: usize,
     /// Virtual time of the event, in microseconds.
     pub(crate) at_us: u64,
 }
 
-/// Identifies the snapshot of a member's state (read view) from which the member answered a call.
+/// The member that answered a call from its own state, and the log index that this state had.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ServedReadView {
     pub(crate) member: u64,
@@ -26,34 +26,39 @@ pub(crate) struct ServedReadView {
     pub(crate) start_index: u64,
 }
 
-/// A client call with its request, its outcome and the members' records about it.
+/// One call from a client. It holds the request, the outcome, and what the members recorded while they handled the
+/// call.
 #[derive(Clone, Debug)]
 pub(crate) struct ClientCall<'h> {
     pub(crate) number: u64,
     pub(crate) client: &'h str,
     pub(crate) member: u64,
-    /// Call number of the login whose token was presented.
+    /// The token that the call presented, if any. A token is identified by the call number of the login that issued it.
     pub(crate) token: Option<u64>,
-    /// Identifies the caller's credential: the call number of the login that issued its token or, without a token, the
-    /// number assigned to the client certificate of its connection.
+    /// Id of the caller's credential, or `None` for an anonymous caller. If the call presents a token, the id is the
+    /// call number of the login that issued the token. Otherwise it is the number that the checker assigned to the
+    /// client's certificate.
     pub(crate) credential: Option<u64>,
     /// Whether the presented token is a JWT.
     pub(crate) has_jwt: bool,
     pub(crate) op: &'h Op,
     pub(crate) invoked: EventPosition,
-    /// The call's return event and outcome. `None` if the history ends first, which is equivalent to an unknown
-    /// outcome.
+    /// The history event in which the call returned, and the call's outcome. It is `None` if the history ends before
+    /// the call returns. The outcome is then unknown.
     pub(crate) returned: Option<(EventPosition, &'h Outcome)>,
-    /// The member and log index of the state snapshot against which the call was last evaluated, if any.
+    /// The member that evaluated this call against its own state, and the log index of that state. If the call was
+    /// evaluated several times, this is the last evaluation. It is `None` if no member recorded an evaluation.
     pub(crate) served: Option<ServedReadView>,
-    /// Number of times that a member evaluated the call against a snapshot of its state.
+    /// Number of times that a member evaluated this call against its own state. The number is above 1 if the member
+    /// retried the call, for example.
     pub(crate) evaluations: u64,
     /// Whether the call was proposed to raft at least once.
     pub(crate) proposed: bool,
 }
 
 impl ClientCall<'_> {
-    /// Returns the call's return event and outcome, unless the outcome is unknown.
+    /// Returns the history event in which the call returned, together with the call's outcome. Returns `None` if the
+    /// outcome is unknown.
     pub(crate) fn known_outcome(&self) -> Option<(EventPosition, &Outcome)> {
         self.returned
             .filter(|(_, outcome)| !matches!(outcome, Outcome::Unknown { .. }))
@@ -64,10 +69,10 @@ impl ClientCall<'_> {
         matches!(self.returned, Some((_, Outcome::Ok(_))))
     }
 
-    /// Whether the call's response carries information about the state from which it was answered.
+    /// Whether the call's response gives information about the state from which the member answered it.
     ///
-    /// An invalid-token error does not. For that error, the checker ignores the log index that the member reported, and
-    /// looks for any state in which the error is correct.
+    /// For example, an invalid-token error gives no such information. For this error, the checker ignores the log index
+    /// that the member reported. It looks instead for any state in which the error is correct.
     pub(crate) fn reveals_state(&self) -> bool {
         match self.known_outcome() {
             Some((_, Outcome::Ok(_))) => true,
@@ -81,20 +86,26 @@ impl ClientCall<'_> {
         }
     }
 
-    /// Returns the call's sender in the form that the reference model takes: anonymous, or the holder of a credential.
-    /// This is correct for a call that is authorised and answered in the same state.
+    /// Returns the sender of this call as a `Caller` for the reference model. The sender is either anonymous or the
+    /// holder of a credential.
+    ///
+    /// The result is suitable only for a call that is authorised and answered in the same state. It is not suitable for
+    /// a call that is already waiting for a lock.
     pub(crate) fn caller(&self) -> Caller {
         self.credential
             .map_or(Caller::Anonymous, |login| Caller::Bearer { login })
     }
 
-    /// Whether the call is served from its member's local state, which may be stale.
+    /// Whether the call is serializable: the member answers it from its local state without a ReadIndex, so the
+    /// response may be stale.
     pub(crate) fn is_serializable(&self) -> bool {
         self.op.is_local()
     }
 
-    /// Whether the call is a cleanup transaction. A member sends one to delete the queue key of a client that has
-    /// stopped waiting for a lock or an election (see `sim/src/run/recorder/lock_steps.rs`).
+    /// Whether the call is a transaction that a member sent to clean up after a client.
+    ///
+    /// A client that waits for a lock or an election has a key in a queue. When the client stops waiting, its member
+    /// deletes this key with such a transaction (see `sim/src/run/recorder/lock_steps.rs`).
     pub(crate) fn is_queue_cleanup(&self) -> bool {
         let Op::Txn {
             compare, success, ..
@@ -114,7 +125,7 @@ impl ClientCall<'_> {
             && self.client.contains(" by n")
     }
 
-    /// Whether the call can be served without a log entry.
+    /// Whether the call is a read, in the sense that a member can serve it without writing a log entry.
     pub(crate) fn is_read(&self) -> bool {
         match self.op {
             Op::Get { .. }
@@ -141,25 +152,29 @@ impl ClientCall<'_> {
     }
 }
 
-/// The calls of a run, with their proposals and credentials.
+/// All client calls of one history. The table also stores the raft proposals of these calls, and the JWTs and client
+/// certificates that the calls use.
 #[derive(Debug, Default)]
 pub(crate) struct RunCalls<'h> {
     pub(crate) calls: DenseMap<ClientCall<'h>>,
-    /// For each request id, the number of the call that it belongs to and the event in which it was proposed to raft.
+    /// The raft proposals, by request id. Each value holds the number of the call that was proposed, and the history
+    /// event that records the proposal.
     pub(crate) proposals: BTreeMap<u64, (u64, EventPosition)>,
-    /// JWTs, by the number of the call that issued them.
+    /// All JWTs in the history. The map's key is the number of the call that issued the JWT.
     pub(crate) signed: BTreeMap<u64, &'h Signed>,
-    /// User name (CN) of each client certificate, by the number assigned to the certificate. These numbers never
-    /// collide with call numbers.
+    /// The user name (CN) in each client certificate. The map's key is the id that the checker assigned to the
+    /// certificate. These ids never collide with call numbers.
     pub(crate) certificates: BTreeMap<u64, &'h str>,
-    /// Number assigned to each client's TLS certificate, by client name.
+    /// Id that the checker assigned to each client's TLS certificate. The map's key is the client's name.
     client_certificates: BTreeMap<&'h str, u64>,
-    /// Applied index in each member's store at its most recent start.
+    /// For each member, the applied index that the member had on disk when it last started.
     start_indexes: BTreeMap<u64, u64>,
 }
 
-/// First number assigned to a client certificate. Tokens are identified by the call number of their login, so this is
-/// far above all call numbers.
+/// Id of the first client certificate in a history. Further certificates get the following numbers.
+///
+/// Certificates and tokens share one range of ids, and a token's id is the call number of its login. This value is far
+/// above every call number, so the ids never collide.
 const FIRST_CERTIFICATE_NUMBER: u64 = 1 << 62;
 
 impl<'h> RunCalls<'h> {
@@ -198,8 +213,9 @@ impl<'h> RunCalls<'h> {
             .map_or("", |login| self.credential_user(login))
     }
 
-    /// Returns the user that a credential belongs to. `login` is the number of the call that issued a simple token or
-    /// JWT, or the number assigned to a client certificate.
+    /// Returns the name of the user that a credential belongs to. The parameter `login` identifies the credential. For
+    /// a simple token or a JWT, it is the number of the call that issued the token. For a client certificate, it is the
+    /// number that the checker assigned to the certificate.
     pub(crate) fn credential_user(&self, login: u64) -> &'h str {
         if let Some(user) = self.certificates.get(&login) {
             return user;
@@ -211,7 +227,8 @@ impl<'h> RunCalls<'h> {
         }
     }
 
-    /// Records an event that has already been validated against the earlier ones.
+    /// Adds one history event to the table of calls. The caller must already have checked that the event is consistent
+    /// with the earlier events.
     fn record_event(&mut self, position: EventPosition, what: &'h What) {
         match what {
             What::Invoke { .. } => self.invoke(position, what),

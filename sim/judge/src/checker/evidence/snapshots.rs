@@ -6,8 +6,10 @@ use super::log::AgreedLog;
 use crate::checker::findings::CheckFindings;
 use crate::record::{Applied, Event, History, Installed, What};
 
-/// Checks every installed snapshot against the log. Also reports each case in which a member found that its in-memory
-/// data differed from what a restart would rebuild.
+/// Checks that every snapshot which a member installed matches the state at the snapshot's log index.
+///
+/// The function also looks at the members' self-checks, in which a member compares its in-memory data with the data
+/// that a restart would rebuild. It reports a violation for each self-check that found a difference.
 pub(crate) fn check(history: &History, log: &AgreedLog<'_>, findings: &mut CheckFindings) {
     for (event, Event { what, .. }) in history.events.iter().enumerate() {
         match what {
@@ -51,8 +53,10 @@ fn check_installed(
     }
 }
 
-/// Returns the first field in which an installed snapshot differs from the state that was recorded after the log entry
-/// at the same index, as `(name, value after the entry, value in the snapshot)`.
+/// Compares an installed snapshot with the state that a member recorded after applying the log entry at the same index.
+///
+/// Returns the first field that differs. The tuple holds the field's name, its value after the log entry, and its value
+/// in the snapshot.
 fn difference(applied: &Applied, installed: &Installed) -> Option<(&'static str, String, String)> {
     let fields = [
         ("term", applied.term, installed.term),

@@ -10,11 +10,12 @@ use crate::record::{Event, History, Op, What};
 use crate::words::seconds;
 use std::collections::BTreeSet;
 
-/// Maximum time that a member may take to apply log entries which other members have applied, once the faults are
-/// healed, in microseconds. Every member must serve requests again within this time (see `sim/src/run/liveness.rs`).
+/// Maximum time, in microseconds, that a member may take to catch up with the other members after the simulator has
+/// healed all faults. Every member must serve requests again within this time (see `sim/src/run/liveness.rs`).
 const CATCH_UP_LIMIT_US: u64 = 7_000_000;
 
-/// Reports each member that is stalled when the history ends.
+/// Reports a violation for each member that is stalled at the end of the history. A member is stalled if it is running
+/// and all faults are healed, but it does not apply the entries that other members have applied.
 pub(super) fn check(
     history: &History,
     run: &RunCalls<'_>,
@@ -75,8 +76,8 @@ fn running_members(events: &[Event]) -> BTreeSet<u64> {
     running
 }
 
-/// Whether the fault description `what` says that `member` has stopped, in which case it is down until its next start
-/// (see `sim/src/run/cluster/`).
+/// Whether the fault description `what` says that `member` has stopped. A stopped member is down until it is started
+/// again. The descriptions come from `sim/src/run/cluster/`.
 fn stops_member(what: &str, member: u64) -> bool {
     let name = format!("n{member}");
     if what.strip_prefix("kill ") == Some(&name) {

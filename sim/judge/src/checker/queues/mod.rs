@@ -17,30 +17,36 @@ use crate::record::{Op, Outcome, Pair, place_key};
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
-/// Time that a member may need to notice that a client has given up on a call, in microseconds. It exceeds the latency
-/// of a fault-free network.
+/// Time that a member may need to notice that a client has given up on a call, in microseconds. A response may still be
+/// in flight during this time. The value is larger than the latency of a network without faults.
 const IN_FLIGHT_US: u64 = 250_000;
 
-/// Checks lock and election calls during the replay.
+/// Checks the calls to etcd's Lock and Election services. The check runs while the raft log is replayed.
 #[derive(Default)]
 pub(super) struct LockQueueChecker {
-    /// Lock and election calls whose response must be correct in some state, grouped by the lowest log index that they
-    /// may have seen.
+    /// Call numbers of the lock and election calls whose response must be checked. The map's key is the lowest log
+    /// index whose state the call may have seen. The response must be correct in at least one state that the call may
+    /// have seen.
     by_first_index: BTreeMap<u64, Vec<u64>>,
-    /// Lock and election calls whose response must be correct in some state, grouped by the highest log index that they
-    /// may have seen.
+    /// Call numbers of the lock and election calls whose response must be checked. The map's key is the highest log
+    /// index whose state the call may have seen. The response must be correct in at least one state that the call may
+    /// have seen.
     by_last_index: BTreeMap<u64, Vec<u64>>,
-    /// Calls that may have seen the current replay state, and whose response was not correct in any state so far.
+    /// Call numbers of the lock and election calls whose response the checker has not been able to explain yet. A
+    /// response is explained once the log replay reaches a state in which the response is correct. A call is listed
+    /// only while the replay is at a state that the call may have seen.
     unexplained: Vec<u64>,
-    /// Calls that failed with "session is expired", grouped by the highest log index that they may have seen.
+    /// Call numbers of the lock and election calls that failed with the error "session is expired". The map's key is
+    /// the highest log index whose state the call may have seen.
     expired: BTreeMap<u64, Vec<u64>>,
-    /// Lock and Campaign calls that were abandoned or rejected, grouped by the log index by which their queue key must
-    /// have been deleted.
+    /// Call numbers of the Lock and Campaign calls that the client gave up on or that the member rejected. Such a call
+    /// must not leave its key in the queue of waiters. The map's key is the log index by which that key must have been
+    /// deleted.
     abandoned: BTreeMap<u64, Vec<u64>>,
 }
 
 impl LockQueueChecker {
-    /// Collects the lock and election calls.
+    /// Creates the checker, and collects the history's calls to etcd's Lock and Election services.
     pub(super) fn of(evidence: &IndexedHistory<'_>) -> LockQueueChecker {
         let mut checker = LockQueueChecker::default();
         let calls = evidence.run.calls.values();
@@ -77,8 +83,9 @@ impl LockQueueChecker {
         checker
     }
 
-    /// Checks the lock and election calls that may have seen the state at the log indices `indices`. The model must
-    /// hold the state at the last of these indices.
+    /// Checks lock and election calls against one state of the reference model. `indices` is the range of log indices
+    /// that have this state, and `pass.model` must hold this state. A call is checked if it may have seen any of these
+    /// indices.
     pub(super) fn visit_state(
         &mut self,
         pass: &ReplayState<'_>,
@@ -159,7 +166,8 @@ impl LockQueueChecker {
     }
 }
 
-/// Returns the queue name and the lease of a Lock or Campaign call.
+/// Returns the lock name or election name of a Lock or Campaign call, together with the call's lease id. Returns `None`
+/// for any other call.
 fn acquire_target(op: &Op) -> Option<(&str, i64)> {
     match op {
         Op::Lock { name, lease } | Op::Campaign { name, lease, .. } => Some((name, *lease)),
@@ -167,14 +175,17 @@ fn acquire_target(op: &Op) -> Option<(&str, i64)> {
     }
 }
 
-/// Whether the outcome is etcd's "request timed out" error. It means that the member itself does not know whether the
-/// call's queue key was written, for example because the member skipped the log entry by installing a snapshot.
+/// Whether the outcome is etcd's "request timed out" error.
+///
+/// This error means that even the member does not know whether the call's key was added to the queue of waiters. For
+/// example, the member may have skipped the call's log entry by installing a snapshot.
 fn is_unknown_to_member(outcome: &Outcome) -> bool {
     matches!(outcome, Outcome::Unknown { message, .. } if message == "etcdserver: request timed out")
 }
 
-/// Whether a call with an unknown outcome may have acquired the lock or won the election: its key was first in the
-/// queue when its client stopped waiting. A success response may have been in flight at that time.
+/// Whether a Lock or Campaign call with an unknown outcome may in fact have succeeded. This is the case if the call's
+/// key `own` was first in the queue when the client stopped waiting. A success response may have been in flight at that
+/// time.
 fn may_be_granted(pass: &ReplayState<'_>, call: &ClientCall<'_>, name: &str, own: &Pair) -> bool {
     let Some((end, Outcome::Unknown { .. })) = call.returned else {
         return false;
@@ -199,8 +210,10 @@ fn error_text(outcome: &Outcome) -> Option<&str> {
     }
 }
 
-/// Whether the key that this Lock or Campaign call wrote is still in the queue. Returns `false` if another call with
-/// the same name and lease may have written that key again.
+/// Whether the key that this Lock or Campaign call wrote is still in the queue of waiters.
+///
+/// Another call with the same lock or election name and the same lease writes the same key. If such a call may have
+/// written the key, the function returns `false`.
 fn has_own_key(pass: &ReplayState<'_>, call: &ClientCall<'_>) -> bool {
     let Some(((name, lease), (end, _))) = acquire_target(call.op).zip(call.returned) else {
         return false;
@@ -218,15 +231,16 @@ fn has_own_key(pass: &ReplayState<'_>, call: &ClientCall<'_>) -> bool {
         && !pass.evidence.run.calls.values().any(may_have_written)
 }
 
-/// Whether the user of a waiting Lock or Campaign call still has permission to read the queue and to write the call's
-/// key.
+/// Whether the user that sent a waiting Lock or Campaign call still has the permissions for that call. The user must be
+/// allowed to read the queue of waiters, and to write the call's own key in this queue.
 fn may_acquire(pass: &ReplayState<'_>, call: &ClientCall<'_>) -> bool {
     let (accounts, user) = (pass.model.accounts(), pass.evidence.run.user_of(call));
     let place = acquire_target(call.op).and_then(|_| call.op.place());
     !accounts.is_enabled() || place.is_none_or(|place| accounts.may(user, &place))
 }
 
-/// Whether the outcome of a lock or election call is correct if the store contains `keys`.
+/// Whether the outcome of a lock or election call is correct for one state of the key-value store. `keys` is that
+/// state.
 fn is_explained(keys: &Keyspace, call: &ClientCall<'_>) -> bool {
     let Some((_, outcome)) = call.returned else {
         return true;
@@ -267,11 +281,14 @@ fn is_explained(keys: &Keyspace, call: &ClientCall<'_>) -> bool {
     }
 }
 
-/// Whether a Lock or Campaign call that was abandoned or rejected wrongly left its key in the queue.
+/// Whether a Lock or Campaign call wrongly left its key in the queue of waiters. The call must be one that the client
+/// gave up on or that the member rejected.
 ///
-/// The key may stay if it had just reached the front of the queue, if it existed before the call, if the client has
-/// made another call for the same key, or if the user lacked permission to delete it at some time since the call was
-/// sent.
+/// The key is allowed to stay in the queue in these cases:
+/// - The key had just reached the front of the queue.
+/// - The key existed before the call.
+/// - The client has made another call for the same key.
+/// - At some time since the call was sent, the user lacked permission to delete the key.
 fn is_key_leaked(pass: &ReplayState<'_>, call: &ClientCall<'_>) -> bool {
     let Some((name, lease)) = acquire_target(call.op) else {
         return false;

@@ -9,8 +9,8 @@ use crate::checker::token_lifetimes;
 use crate::model::Refusal;
 use crate::record::Op;
 
-/// Applies a log entry that the cluster proposed by itself to the model, and checks the result that the members
-/// recorded for it.
+/// Replays an internal log entry, which is an entry that no client proposed, such as a token expiry. The function
+/// applies the entry to the reference model, and checks the result that the members recorded for it.
 pub(super) fn apply(
     pass: &mut ReplayState<'_>,
     findings: &mut CheckFindings,
@@ -56,8 +56,9 @@ pub(super) fn apply(
     Ok(())
 }
 
-/// Applies an automatic compaction to the model, and checks that the result `reported` by the members equals the
-/// model's. The `retention` module checks the compaction's timing later.
+/// Applies an automatic compaction to the reference model. `reported` is the result that the members recorded for the
+/// compaction, and it must equal the model's result. The `retention` module later checks whether the compaction
+/// happened at the right time.
 fn compact(
     pass: &mut ReplayState<'_>,
     findings: &mut CheckFindings,

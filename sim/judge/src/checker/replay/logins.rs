@@ -11,7 +11,8 @@ use crate::checker::pass::ReplayState;
 use crate::model::Refusal;
 use crate::record::Outcome;
 
-/// The property that a login violated, and a description of the violation.
+/// A violation that the checker found in a login call. The first value is the id of the violated property, such as
+/// `P5`. The second value describes the violation.
 type LoginViolation = (&'static str, String);
 
 /// Checks the log entry of a login and applies it to the model.
@@ -91,9 +92,11 @@ fn wrong_password(user: &str, password: &str) -> LoginViolation {
     ("P5", problem)
 }
 
-/// Checks a login that issued a JWT. The password must be correct, and the JWT must claim the auth revision that was
-/// current at the login's log entry (P6). A JWT with an older revision would be rejected at once. One with a newer
-/// revision would survive auth changes that should invalidate it.
+/// Checks a login that issued a JWT. The password must be correct. The JWT must also claim exactly the auth revision
+/// that the cluster had at the login's log entry (property P6).
+///
+/// A JWT that claims an older auth revision would be rejected at once. A JWT that claims a newer auth revision would
+/// survive auth changes that should invalidate it.
 fn check_jwt_login(
     pass: &mut ReplayState<'_>,
     call: &ClientCall<'_>,
@@ -117,8 +120,10 @@ fn check_jwt_login(
     Some(("P6", problem))
 }
 
-/// Checks that a login was retried for a valid reason: during the call, its user was created, deleted or given a new
-/// password, or auth was disabled.
+/// Checks that the member had a valid reason to retry a login. Returns a violation if it had none.
+///
+/// A retry is valid if one of these changes happened during the call: the user was created, the user was deleted, the
+/// user's password changed, or auth was disabled.
 fn check_retry(
     pass: &ReplayState<'_>,
     user: &str,
@@ -133,7 +138,8 @@ fn check_retry(
     })
 }
 
-/// Checks that a rejected password was wrong at some time during the call.
+/// Checks a login that was rejected because of a wrong password. Returns a violation if the password was in fact
+/// correct throughout the call.
 fn check_rejected_password(
     pass: &ReplayState<'_>,
     user: &str,

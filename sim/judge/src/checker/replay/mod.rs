@@ -19,8 +19,10 @@ use crate::record::{Op, Reply};
 use std::ops::RangeInclusive;
 use step::{ModelDivergence, ReplayResult, report_unknown_decision};
 
-/// Replays the log through the reference model, as far as all members agree on it. Calls `look` with each resulting
-/// state and the range of log indices that have that state.
+/// Replays the raft log through the reference model. The replay covers the part of the log on which all members agree.
+///
+/// The callback `look` is called once for each state of the model. It also receives the range of log indices at which
+/// the cluster had this state.
 pub(super) fn replay<'e>(
     evidence: &'e IndexedHistory<'e>,
     findings: &mut CheckFindings,
@@ -32,14 +34,16 @@ pub(super) fn replay<'e>(
     replay.pass
 }
 
-/// Applies log entries to the reference model one by one, and reports each mismatch to `findings`.
+/// Applies the raft log entries to the reference model one by one. Whenever the cluster's recorded behaviour differs
+/// from the model's, it reports the difference to `findings`.
 struct LogReplayer<'f, 'e> {
     pass: ReplayState<'e>,
     findings: &'f mut CheckFindings,
 }
 
 impl<'e> LogReplayer<'_, 'e> {
-    /// Replays the log entries in order, calling `look` after each one. Returns the first index that was not replayed.
+    /// Replays the log entries in order, and calls the callback `look` after each entry. Returns the first log index
+    /// that was not replayed.
     fn walk(
         &mut self,
         mut look: impl FnMut(&ReplayState<'e>, RangeInclusive<u64>, &mut CheckFindings),
@@ -96,8 +100,8 @@ impl<'e> LogReplayer<'_, 'e> {
         state_after::compare(&self.pass, self.findings, entry)
     }
 
-    /// Checks that a log entry carries no user name. This must hold for logins and for the cluster's internal entries
-    /// (P8).
+    /// Checks that a log entry carries no user name. Logins and the entries that the cluster proposes by itself must
+    /// not carry one (property P8).
     fn check_no_user(&mut self, entry: &AgreedLogEntry<'_>) -> ReplayResult {
         let user = &entry.applied.user;
         if user.is_empty() {
@@ -113,8 +117,10 @@ impl<'e> LogReplayer<'_, 'e> {
         Err(ModelDivergence)
     }
 
-    /// Applies the log entry of a call other than a login to the model. Checks that the members accepted or rejected it
-    /// as the model does, and that the client received the expected response.
+    /// Applies the log entry of a client call to the reference model. The call must not be a login.
+    ///
+    /// The method checks two things. The members must have accepted or rejected the call just as the model does. The
+    /// client must have received the response that the model expects.
     fn apply_request(&mut self, entry: &AgreedLogEntry<'_>, call: &ClientCall<'_>) -> ReplayResult {
         let index = entry.applied.index;
         let caller = self.identify(entry, call)?;
@@ -190,7 +196,8 @@ impl<'e> LogReplayer<'_, 'e> {
         Ok(())
     }
 
-    /// Checks that an administrator exists while auth is enabled (P16). The model's rules should guarantee this.
+    /// Checks that the cluster still has an administrator if auth is enabled (property P16). The rules of the reference
+    /// model should already guarantee this, so the check is only a safeguard.
     fn check_administrable(
         &mut self,
         entry: &AgreedLogEntry<'_>,
@@ -213,8 +220,10 @@ impl<'e> LogReplayer<'_, 'e> {
         Err(ModelDivergence)
     }
 
-    /// Returns the caller on whose behalf a log entry is applied. Checks that the user name in the entry is that of the
-    /// credential which the client presented (P8).
+    /// Returns the caller on whose behalf a log entry is applied.
+    ///
+    /// The method also checks the user name in the entry. It must be the user of the token or certificate that the
+    /// client presented (property P8).
     fn identify(
         &mut self,
         entry: &AgreedLogEntry<'_>,
@@ -258,13 +267,15 @@ impl<'e> LogReplayer<'_, 'e> {
 }
 
 impl LogReplayer<'_, '_> {
-    /// Whether the member was allowed to ignore the call's token and treat the caller as anonymous, which a member does
+    /// Whether the member was allowed to ignore the call's token and treat the caller as anonymous. A member does this
     /// while auth is disabled.
     ///
-    /// A simple token may be ignored if auth was disabled at or after log index `issued`, the index of its login. A JWT
-    /// contains its user's name, so it may be ignored only if the member cannot accept it: it is forged, it has
-    /// expired, or it claims an auth revision that the member has not reached. The member may lag behind the login by
-    /// any amount.
+    /// A simple token may be ignored if auth was disabled at some log index from `issued` on. `issued` is the log index
+    /// of the login that issued the token.
+    ///
+    /// A JWT contains its user's name, so a member may ignore a JWT only if the member cannot accept it. This is the
+    /// case if the JWT is forged or has expired. It is also the case if the JWT claims an auth revision that the member
+    /// has not reached yet. The member may lag behind the login by any number of log entries.
     fn may_ignore_token(&self, call: &ClientCall<'_>, login: u64, issued: u64) -> bool {
         let evidence = self.pass.evidence;
         if call.token.is_none() {
@@ -280,8 +291,10 @@ impl LogReplayer<'_, '_> {
     }
 }
 
-/// Converts the model's result for a log entry to the response that the client must receive. If the member ignored the
-/// caller's token, "user name is empty" becomes an invalid-token error, so that the client logs in again.
+/// Converts the reference model's result for a log entry to the response that the client must receive.
+///
+/// The two differ only if the member ignored the caller's token. The error "user name is empty" then becomes an
+/// invalid-token error, so that the client logs in again.
 fn client_response(
     caller: Caller,
     call: &ClientCall<'_>,

@@ -7,8 +7,8 @@ use crate::checker::findings::CheckFindings;
 use crate::checker::pass::ReplayState;
 use crate::record::Op;
 
-/// Checks that the members agree with the model after `entry` on the auth revision, the key-value revision and whether
-/// auth is enabled.
+/// Compares the state that the members reported after applying `entry` with the state of the reference model. Three
+/// values must be equal: the auth revision, the key-value revision, and whether auth is enabled.
 pub(super) fn compare(
     pass: &ReplayState<'_>,
     findings: &mut CheckFindings,

@@ -6,12 +6,14 @@ use crate::checker::findings::CheckFindings;
 /// Result of replaying one log entry. An error stops the replay.
 pub(super) type ReplayResult = Result<(), ModelDivergence>;
 
-/// Error that stops the replay because the model no longer matches the cluster. The cause has already been reported.
+/// Error that stops the replay of the raft log, because the reference model's state no longer matches the cluster's
+/// state. The code that returns this error has already reported the cause.
 #[derive(Debug)]
 pub(super) struct ModelDivergence;
 
-/// Records an `Undecided` finding because the members reported a result for `entry` that the model does not know, or
-/// that this kind of log entry cannot have.
+/// Reports that the checker cannot interpret the result that the members recorded for `entry`. Either the reference
+/// model does not know this result, or this kind of log entry cannot have it. The report makes the verdict `Undecided`
+/// unless a violation is found.
 pub(super) fn report_unknown_decision(
     findings: &mut CheckFindings,
     entry: &AgreedLogEntry<'_>,

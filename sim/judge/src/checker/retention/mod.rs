@@ -10,16 +10,19 @@ use super::pass::ReplayState;
 use super::token_lifetimes::{ROUNDING_US, drift_bounds};
 use crate::record::{Op, Retention, TokenRules};
 
-/// Longest interval between two compactions with time-based retention, in microseconds.
+/// Longest interval between two automatic compactions, in microseconds, if the retention is configured as a duration.
 const INTERVAL_MAX_US: u64 = 3_600_000_000;
 
-/// Number of times per compaction interval that a member records the current revision, for time-based retention.
+/// Number of times that a member samples the current revision during one compaction interval. Sampling is used only if
+/// the retention is configured as a duration.
 const SAMPLES_PER_INTERVAL: u64 = 10;
 
-/// Interval between two compactions with revision-based retention, in microseconds.
+/// Interval between two automatic compactions, in microseconds, if the retention is configured as a number of
+/// revisions.
 const REVISION_MODE_INTERVAL_US: u64 = 300_000_000;
 
-/// Checks the automatic compactions in the replayed part of the log against the configured retention.
+/// Checks that the cluster's automatic compactions obey the configured retention. A compaction must come neither too
+/// early nor too late. Only the part of the raft log that was replayed is checked.
 pub(super) fn check(pass: &ReplayState<'_>, findings: &mut CheckFindings) {
     let Some(retention) = pass.evidence.history.header.retention else {
         let mut known = accepted_entries(pass);
@@ -62,17 +65,19 @@ fn too_early(entry: &AgreedLogEntry<'_>, why: &str) -> PropertyViolation {
     }
 }
 
-/// The times at which the revisions of a run were written and compacted.
+/// Records when each key-value revision was written during a simulation run, and when each compaction happened.
 struct RevisionTimeline<'p, 'e> {
     pass: &'p ReplayState<'e>,
     /// Each key-value revision and the log entry that created it.
     written: Vec<(i64, &'p AgreedLogEntry<'e>)>,
-    /// For each compaction, the event in which it was first applied and the oldest revision that it kept.
+    /// One element for each compaction. It holds the history event in which a member first applied the compaction, and
+    /// the oldest revision that the compaction kept.
     compacted: Vec<(EventPosition, i64)>,
-    /// For each automatic compaction, its log entry and the oldest revision that it kept.
+    /// One element for each automatic compaction. It holds the compaction's log entry and the oldest revision that the
+    /// compaction kept.
     auto_compactions: Vec<(&'p AgreedLogEntry<'e>, i64)>,
-    /// Time at which the first log entry that was not replayed was applied, in microseconds. `u64::MAX` if the whole
-    /// log was replayed.
+    /// Time up to which the replay covers the raft log, in microseconds. This is the time at which a member first
+    /// applied the entry where the replay stopped. It is `u64::MAX` if the whole log was replayed.
     replayed_until_us: u64,
 }
 
@@ -114,8 +119,8 @@ impl<'p, 'e> RevisionTimeline<'p, 'e> {
         self.pass.evidence.token_rules()
     }
 
-    /// Returns a violation for the first automatic compaction that removed revisions which the configured retention
-    /// requires keeping.
+    /// Checks that no automatic compaction came too early. A compaction is too early if it removes a revision that
+    /// `retention` requires the cluster to keep. Returns a violation for the first such compaction.
     fn check_not_early(&self, retention: Retention) -> Option<PropertyViolation> {
         self.auto_compactions.iter().find_map(|(entry, oldest)| match retention {
             Retention::TimeMs(ms) => {

@@ -8,7 +8,8 @@ use crate::model::Refusal;
 use crate::record::{Event, GrantKind, History, Op, Outcome, Reply, What};
 use crate::verdict::VerdictKind;
 
-/// Returns `history` without the members' records.
+/// Returns a copy of `history` without the events that the members recorded. Only the clients' calls and the fault
+/// events remain.
 fn seen_by_clients(history: &History) -> History {
     let is_seen = |event: &&Event| {
         matches!(
@@ -22,7 +23,8 @@ fn seen_by_clients(history: &History) -> History {
     }
 }
 
-/// Returns the script's history without the members' records.
+/// Finishes the history in `script`, and returns it without the events that the members recorded. Only the clients'
+/// calls and the fault events remain.
 fn client_history(script: HistoryScript) -> History {
     seen_by_clients(&script.history())
 }
@@ -207,8 +209,8 @@ fn write_with_unknown_outcome_may_or_may_not_take_effect() {
     }
 }
 
-/// The state shown in a violation's explanation reflects all calls of the history, not only the calls of the minimised
-/// counterexample.
+/// The explanation of a violation shows the expected state. The checker must compute this state from all calls of the
+/// history, and not only from the few calls of the minimised counterexample.
 #[test]
 fn violation_explanation_shows_state_from_calls_outside_the_counterexample() {
     let (mut script, _) = HistoryScript::with_auth();
@@ -263,7 +265,8 @@ fn serializable_read_may_be_stale_but_is_undecided_if_no_state_matches() {
     assert_undecided(&client_history(script), "matches no state");
 }
 
-/// Two auth changes are concurrent. Only the reads on a lagging follower reveal which came first.
+/// In this test, two auth changes are concurrent. Only the serializable reads from a lagging follower reveal which
+/// change came first.
 #[test]
 fn serializable_reads_reveal_the_order_of_concurrent_changes() {
     for (is_grant_first, keys) in [(false, ["/app/x", "b"]), (true, ["b", "/app/x"])] {
@@ -293,7 +296,8 @@ fn serializable_reads_reveal_the_order_of_concurrent_changes() {
     }
 }
 
-/// A put has an unknown outcome, and only a later serializable read shows that it took effect.
+/// In this test, the client of a put never gets a response. Only a later serializable read shows that the put took
+/// effect.
 #[test]
 fn serializable_read_may_reveal_an_unacknowledged_write() {
     let mut script = HistoryScript::new();

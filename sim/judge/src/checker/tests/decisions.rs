@@ -395,8 +395,8 @@ fn wrong_response_content_violates_linearizability() {
     }
 }
 
-/// Swaps the requests and results of the log entries at indices `one` and `other` on every member. The revisions and
-/// running hashes stay at their original indices.
+/// Swaps the log entries at the indices `one` and `other` in every member's records. Only the requests and their
+/// results move. The revisions and the running hash of applied entries stay at their original indices.
 pub(super) fn swap_entries(history: &mut crate::record::History, one: u64, other: u64) {
     let entry = |index: u64, history: &crate::record::History| {
         history.events.iter().find_map(|event| match &event.what {

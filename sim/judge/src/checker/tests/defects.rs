@@ -6,10 +6,11 @@ use crate::checker::{CallCounts, count};
 use crate::model::Refusal;
 use crate::record::{Event, History, Outcome, TokenNote, What};
 
-/// The name that the violation message uses for a field, and a function that corrupts the field.
+/// A way to corrupt one field of a history event. The first value is the name that the violation message uses for the
+/// field. The second value is a function that corrupts the field.
 type FieldCorruption = (&'static str, fn(&mut What));
 
-/// Returns a history with one write on three members, and the write's call number.
+/// Returns the history of a three-member cluster that handles one write. Also returns the call number of the write.
 fn history_with_one_write() -> (History, u64) {
     let mut script = HistoryScript::new();
     let call = script.execute("a", 1, None, put("x", "1"));

@@ -29,9 +29,11 @@ fn list_lease_keys() -> Op {
     }
 }
 
-/// Builds a history in which root grants a lease and attaches the key `/root`, alice logs in, and time passes until the
-/// lease is due to expire. Returns the history builder, the call numbers of root's and alice's logins, and the log
-/// index of the lease grant.
+/// Builds a history with a lease that is due to expire. Root grants the lease and attaches the key `/root` to it. Alice
+/// logs in, and then the lease's TTL passes.
+///
+/// Returns four values: the history builder, the call number of root's login, the call number of alice's login, and the
+/// log index of the lease grant.
 fn script_with_due_lease() -> (HistoryScript, u64, u64, u64) {
     let (mut script, root) = HistoryScript::with_auth();
     let grant = Op::LeaseGrant {
@@ -116,9 +118,9 @@ fn attaching_a_key_to_a_lease_needs_write_permission_on_its_other_keys() {
     );
 }
 
-/// Builds a history in which a lease is renewed once and then `ms` milliseconds pass. If `disturbed` is set, a fault is
-/// active during that time. If `ends` is set, the lease expires afterwards. Returns the history and the number of the
-/// LeaseGrant call.
+/// Builds a history in which a lease is renewed once and then `ms` milliseconds pass. If `disturbed` is true, a member
+/// is down during that time. If `ends` is true, the lease expires at the end. Returns the history and the call number
+/// of the LeaseGrant call.
 fn history_after_renewal(ms: u64, ends: bool, disturbed: bool) -> (History, u64) {
     let (mut script, root, ..) = script_with_due_lease();
     script.push(What::Role {
@@ -186,7 +188,8 @@ fn lease_expiry_without_a_lease_id_is_undecided() {
     assert_undecided(&history, "names no lease");
 }
 
-/// The clients' calls do not reveal when a lease expired, so leases cannot be checked without the members' records.
+/// The clients' calls do not reveal when a lease expired. The checker therefore cannot check leases without the events
+/// that the members record.
 #[test]
 fn history_with_leases_but_no_member_records_is_undecided() {
     let (script, ..) = script_with_due_lease();

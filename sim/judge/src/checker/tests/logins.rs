@@ -5,8 +5,10 @@ use super::{assert_passes, assert_undecided, assert_violates};
 use crate::model::Refusal;
 use crate::record::{Op, Outcome, Reply, What};
 
-/// Builds a history in which alice's password is changed while her login with the old password is in flight, and the
-/// login then issues a token. Returns the history builder and the call numbers of the login and of the password change.
+/// Builds a history in which a login overlaps a password change. A client sends a login with alice's old password. Her
+/// password is changed while the login is in flight, and the login then issues a token.
+///
+/// Returns the history builder, the call number of the login, and the call number of the password change.
 fn login_overlapping_password_change() -> (HistoryScript, u64, u64) {
     let (mut script, root) = HistoryScript::with_auth();
     let login = script.invoke("mallory", 2, None, login("alice", "old"));

@@ -29,8 +29,8 @@ fn assert_passes(history: &History) {
     assert_eq!(verdict_of(history), Verdict::ok());
 }
 
-/// Asserts that the verdict is a violation of `property` with exactly these `calls`, and that its message contains all
-/// of `words`.
+/// Asserts that the checker finds a violation of `property` in `history`. The verdict must list exactly the call
+/// numbers `calls`, and its message must contain every string in `words`.
 #[track_caller]
 fn assert_violates(history: &History, property: &str, calls: &[u64], words: &[&str]) {
     let verdict = verdict_of(history);

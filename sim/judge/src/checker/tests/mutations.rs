@@ -8,13 +8,14 @@ use crate::random::Rng;
 use crate::record::{Applied, Event, History, Op, Outcome, Reply, What};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Number of correct histories to mutate.
+/// Number of correct histories that the test generates and then corrupts.
 const RUNS: u64 = 40;
 
 /// Upper bound on the call numbers in a generated history.
 const CALLS_MAX: u64 = 2000;
 
-/// Function that applies one mutation to a history. It returns `false` if the history has nothing to mutate.
+/// A function that corrupts a history in one particular way. It returns `false` if the history contains nothing that it
+/// can corrupt in this way.
 type HistoryMutation = fn(&mut Rng, &mut History) -> bool;
 
 const MUTATIONS: [(&str, HistoryMutation); 8] = [
@@ -55,7 +56,8 @@ fn pick<T>(random: &mut Rng, mut choices: Vec<T>) -> Option<T> {
     Some(choices.swap_remove(usize::try_from(chosen).unwrap()))
 }
 
-/// Returns, by call number, each call's token (as the number of its login call) and its operation.
+/// Returns the token and the operation of every call, by call number. A token is identified by the call number of the
+/// login that issued it.
 fn calls(history: &History) -> BTreeMap<u64, (Option<u64>, Op)> {
     let sent = history.events.iter().filter_map(|event| match &event.what {
         What::Invoke {
@@ -66,8 +68,8 @@ fn calls(history: &History) -> BTreeMap<u64, (Option<u64>, Op)> {
     sent.collect()
 }
 
-/// Returns one record for each log index, paired with the number of the call that proposed the entry, or 0 if no call
-/// did.
+/// Returns the entries of the raft log, each of them once. Each entry comes with the number of the call that proposed
+/// it. The number is 0 if no call proposed the entry.
 fn entries(history: &History) -> Vec<(Applied, u64)> {
     let mut requests = BTreeMap::new();
     let mut seen = BTreeSet::new();
@@ -89,7 +91,8 @@ fn entries(history: &History) -> Vec<(Applied, u64)> {
     entries
 }
 
-/// Returns mutable references to the outcomes of the successful calls for which `choose` returns true.
+/// Returns mutable references to the outcomes of selected calls, so that a test can corrupt them. A call is selected if
+/// it succeeded and `choose` returns true for its request and response.
 fn replies(history: &mut History, choose: fn(&Op, &Reply) -> bool) -> Vec<&mut Outcome> {
     let calls = calls(history);
     let ends = history.events.iter_mut();
@@ -156,8 +159,9 @@ fn deny_serializable_read(random: &mut Rng, history: &mut History) -> bool {
     }
 }
 
-/// Mutates the history by removing a token from a `token-expire` log entry. It picks a token that a later call is
-/// rejected for, so that this rejection becomes wrong.
+/// Corrupts the history by removing a token from a `token-expire` log entry, so that the token stays valid. The
+/// function picks a token that a later call presents and that is rejected as invalid. After the change, this rejection
+/// is wrong.
 fn drop_expiry(random: &mut Rng, history: &mut History) -> bool {
     let (calls, entries) = (calls(history), entries(history));
     let correct = replay(&entries, &calls);
@@ -180,7 +184,8 @@ fn drop_expiry(random: &mut Rng, history: &mut History) -> bool {
     true
 }
 
-/// Returns the model state after each log entry, by index.
+/// Replays `entries` through the reference model. Returns the model's state after each entry, with the entry's log
+/// index as the key.
 fn replay(
     entries: &[(Applied, u64)],
     calls: &BTreeMap<u64, (Option<u64>, Op)>,
@@ -207,7 +212,8 @@ fn replay(
     states
 }
 
-/// Returns the call number of the login whose token was expired by the log entry `entry`.
+/// Returns the token that the log entry `entry` caused to expire, if any. The token is identified by the call number of
+/// the login that issued it.
 fn expired_by(states: &BTreeMap<u64, ReferenceModel>, entry: &Applied) -> Option<u64> {
     let model = &states[&entry.index];
     let ended = |login: &u64| {
@@ -219,8 +225,11 @@ fn expired_by(states: &BTreeMap<u64, ReferenceModel>, entry: &Applied) -> Option
     (0..CALLS_MAX).find(|login| ended(login).is_some())
 }
 
-/// Whether some call gets an invalid-token error for the token of the login call `login`, at or after log index `from`,
-/// although that token is valid in the model states `states`.
+/// Whether `history` contains a call that was rejected with an invalid-token error although its token was valid.
+///
+/// Only calls that present the token from the login call `login` count, and only if they returned after log index
+/// `from` was applied. `states` holds the reference model's state at each log index, and decides whether the token was
+/// valid.
 fn is_refused_while_valid(
     history: &History,
     calls: &BTreeMap<u64, (Option<u64>, Op)>,
@@ -243,7 +252,8 @@ fn is_refused_while_valid(
     })
 }
 
-/// Mutates the history so that a log entry which was rejected for an invalid token is recorded as accepted.
+/// Corrupts the history: picks a log entry that was rejected because of an invalid token, and records the entry as
+/// accepted. Returns `false` if the history has no such entry.
 fn accept_invalid_token(random: &mut Rng, history: &mut History) -> bool {
     let entries = entries(history).into_iter();
     let rejected = entries.filter(|(e, _)| e.decision == Refusal::InvalidToken.text());
@@ -266,7 +276,7 @@ fn accept_invalid_token(random: &mut Rng, history: &mut History) -> bool {
     true
 }
 
-/// Mutates the history by swapping the tokens of two accepted calls from different users.
+/// Corrupts the history: picks two accepted calls from different users, and swaps the tokens that they presented.
 fn exchange_tokens(random: &mut Rng, history: &mut History) -> bool {
     let calls = calls(history);
     let entries = entries(history).into_iter();
@@ -291,8 +301,10 @@ fn exchange_tokens(random: &mut Rng, history: &mut History) -> bool {
     true
 }
 
-/// Mutates the history so that a token expires too early. It picks a `token-expire` log entry that had no effect
-/// because the token had been refreshed less than one TTL earlier, and makes that entry take effect.
+/// Corrupts the history so that a token expires too early.
+///
+/// The function picks a `token-expire` log entry that had no effect, because the token had been refreshed less than one
+/// TTL earlier. It changes the entry so that the token does expire.
 fn expire_early(random: &mut Rng, history: &mut History) -> bool {
     let (calls, entries) = (calls(history), entries(history));
     let mut early = Vec::new();

@@ -27,8 +27,9 @@ fn write(key: &str) -> Op {
     }
 }
 
-/// Builds a history in which alice has access to the key ranges `grants` in addition to the prefix `/app/`. Returns the
-/// history builder, the call number of her login, and the numbers of the calls that granted the ranges.
+/// Builds a history in which alice may access the key ranges `grants`, in addition to the keys under `/app/`.
+///
+/// Returns the history builder, the call number of alice's login, and the numbers of the calls that granted the ranges.
 fn script_with_grants(grants: &[(&str, &str)]) -> (HistoryScript, u64, Vec<u64>) {
     let (mut script, root) = HistoryScript::with_auth();
     let grant_calls = grants.iter().map(|(key, end)| {
@@ -251,8 +252,8 @@ fn denying_users_their_own_role_list_violates_p16() {
     assert_violates(&script.history(), "P16", &[call], &["had permission"]);
 }
 
-/// Builds a history in which `user_name` sends `op` and receives `response`, without a log entry. An empty `user_name`
-/// means an anonymous caller. Returns the history and the call's number.
+/// Builds a history in which the user `user_name` sends `op` and receives `response`. The member answers without
+/// writing a log entry. If `user_name` is empty, the caller is anonymous. Returns the history and the call's number.
 fn history_with_response(
     user_name: &str,
     op: Op,

@@ -14,13 +14,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 pub(super) const MEMBERS: u64 = 3;
 
-/// The fake cluster's response to a call.
+/// The response that the fake cluster of a test history gives to a call.
 pub(super) type ScriptResponse = Result<Reply, Refusal>;
 
-/// Builder of a test history, backed by a fake three-member cluster.
+/// Builds a history for a test. The builder imitates a cluster of three members, and records the events that such a
+/// cluster would produce.
 #[derive(Clone)]
 pub(super) struct HistoryScript {
-    /// Model state after each log index.
+    /// State of the reference model after each log entry. The position in the vector is the log index.
     pub(super) states: Vec<ReferenceModel>,
     pub(super) events: Vec<Event>,
     /// Members that currently do not apply new entries.
@@ -29,8 +30,8 @@ pub(super) struct HistoryScript {
     pub(super) signed: Option<SignedRules>,
     /// Retention setting for automatic compaction, or `None` if automatic compaction is disabled.
     pub(super) retention: Option<Retention>,
-    /// User name of each credential that no login issued (a client certificate, or a JWT signed outside the cluster),
-    /// by the number that identifies the credential.
+    /// User names of the credentials that do not come from a login. Such a credential is a client certificate, or a JWT
+    /// that was signed outside the cluster. The map's key is the id of the credential.
     pub(super) external_users: BTreeMap<u64, String>,
     rules: TokenRules,
     pub(super) now_us: u64,
@@ -41,12 +42,14 @@ pub(super) struct HistoryScript {
 }
 
 impl HistoryScript {
-    /// Creates a new cluster with the default token limits.
+    /// Creates a history builder for a new fake cluster, with the default token TTL and the default limits on the
+    /// number of tokens.
     pub(super) fn new() -> HistoryScript {
         HistoryScript::with_rules(TokenRules::default())
     }
 
-    /// Creates a new cluster with the given token limits.
+    /// Creates a history builder for a new fake cluster. `rules` sets the token TTL and the limits on the number of
+    /// tokens.
     pub(super) fn with_rules(rules: TokenRules) -> HistoryScript {
         let mut script = HistoryScript {
             states: vec![ReferenceModel::with_rules(rules)],
@@ -70,7 +73,8 @@ impl HistoryScript {
         script
     }
 
-    /// Creates a cluster with auth enabled, and returns it with the call number of root's login.
+    /// Creates a history builder for a fake cluster that has auth enabled. Returns the builder and the call number of
+    /// root's login.
     ///
     /// User `root` has password `r`. User `alice` has password `old` and the role `app`, which may read and write all
     /// keys under `/app/`.
@@ -78,8 +82,8 @@ impl HistoryScript {
         HistoryScript::with_auth_and_rules(TokenRules::default())
     }
 
-    /// Creates a cluster with auth enabled and the given token limits, and returns it with the call number of root's
-    /// login.
+    /// Creates a history builder for a fake cluster that has auth enabled. `rules` sets the token TTL and the limits on
+    /// the number of tokens. Returns the builder and the call number of root's login.
     pub(super) fn with_auth_and_rules(rules: TokenRules) -> (HistoryScript, u64) {
         let mut script = HistoryScript::with_rules(rules);
         for op in setup() {
@@ -89,7 +93,7 @@ impl HistoryScript {
         (script, root)
     }
 
-    /// Appends an event one millisecond after the previous one.
+    /// Appends an event to the history. The event's time is one millisecond after the builder's current time.
     pub(super) fn push(&mut self, what: What) {
         self.now_us += 1000;
         let at_us = self.now_us;
@@ -142,9 +146,11 @@ impl HistoryScript {
         self.commit_from(request_id, revision, true)
     }
 
-    /// Commits the proposal `request_id` with the auth revision `revision` in its header, and accepts or rejects it as
-    /// the reference model does. If `named` is false, the log entry carries no user, as when a member ignores the token
-    /// because auth is disabled.
+    /// Commits the proposal `request_id`. The log entry is accepted or rejected just as the reference model decides.
+    /// `revision` is the auth revision in the entry's header.
+    ///
+    /// If `named` is false, the log entry names no user. This imitates a member that ignores the token because auth is
+    /// disabled.
     pub(super) fn commit_from(
         &mut self,
         request_id: u64,
@@ -159,7 +165,8 @@ impl HistoryScript {
         self.commit_named(request_id, revision, answer, token)
     }
 
-    /// Commits the proposal `request_id` with the result `answer`, regardless of what the reference model would return.
+    /// Commits the proposal `request_id` and forces its result to be `answer`, even if the reference model would give
+    /// another result. `revision` is the auth revision in the log entry's header.
     pub(super) fn commit_as(
         &mut self,
         request_id: u64,
@@ -170,7 +177,8 @@ impl HistoryScript {
         self.commit_named(request_id, revision, answer, token)
     }
 
-    /// Commits the proposal `request_id` with the result `answer`, in a log entry that carries the user of `token`.
+    /// Commits the proposal `request_id` and forces its result to be `answer`. The log entry names the user that
+    /// `token` belongs to, or no user if `token` is `None`. `revision` is the auth revision in the entry's header.
     pub(super) fn commit_named(
         &mut self,
         request_id: u64,
@@ -204,7 +212,8 @@ impl HistoryScript {
         answer.map(|_| done)
     }
 
-    /// Commits the log entry of a login with the result that the member must retry the login.
+    /// Commits the log entry of a login with the result `again`. This result means that the member must retry the
+    /// login.
     pub(super) fn commit_login_retry(&mut self, request_id: u64) {
         let same = self.model().clone();
         self.append(request_id, "login", "", 0, "again", same);
@@ -215,8 +224,8 @@ impl HistoryScript {
         self.now_us += ms * 1000;
     }
 
-    /// Commits a `token-refresh` log entry for the tokens that the login calls `logins` issued. Returns the entry's
-    /// index.
+    /// Commits a `token-refresh` log entry, and returns the entry's index. `logins` lists the tokens to refresh. Each
+    /// token is identified by the call number of the login that issued it.
     pub(super) fn refresh(&mut self, logins: &[u64]) -> u64 {
         let notes = logins
             .iter()
@@ -225,15 +234,15 @@ impl HistoryScript {
         self.commit_internal("token-refresh", notes)
     }
 
-    /// Commits a `token-expire` log entry for the token of the login call `login`, and returns the entry's index. The
-    /// entry takes effect only if the token was refreshed exactly `refresh_count` times.
+    /// Commits a `token-expire` log entry, and returns the entry's index. `login` is the call number of the login that
+    /// issued the token. The token expires only if it has been refreshed exactly `refresh_count` times.
     pub(super) fn expire(&mut self, login: u64, refresh_count: u64) -> u64 {
         let note = self.token_note(login, refresh_count);
         self.commit_internal("token-expire", vec![note])
     }
 
-    /// Commits a `lease-expire` entry, which takes effect if the lease was last renewed at `renewed_index`. Returns its
-    /// index.
+    /// Commits a `lease-expire` log entry, and returns the entry's index. The lease expires only if its last renewal
+    /// was at log index `renewed_index`.
     pub(super) fn expire_lease(&mut self, lease: i64, renewed_index: u64) -> u64 {
         let index = self.index() + 1;
         let note = LeaseNote {
@@ -274,7 +283,7 @@ impl HistoryScript {
         }
     }
 
-    /// Commits a `token-refresh` or `token-expire` entry. Returns its index.
+    /// Commits a `token-refresh` or `token-expire` log entry for the tokens in `notes`. Returns the entry's log index.
     fn commit_internal(&mut self, kind: &str, notes: Vec<TokenNote>) -> u64 {
         let index = self.index() + 1;
         let mut next = self.model().clone();
@@ -366,7 +375,8 @@ impl HistoryScript {
         self.catch_up(member);
     }
 
-    /// Installs a snapshot of the latest state on a member, skipping the entries in between.
+    /// Makes `member` install a snapshot of the cluster's latest state. The member skips the log entries that it has
+    /// not applied yet.
     pub(super) fn install(&mut self, member: u64) {
         let newest = self
             .log
@@ -411,7 +421,7 @@ impl HistoryScript {
         self.push(What::Return { call, outcome });
     }
 
-    /// Ends a call with an unknown outcome.
+    /// Records that a call timed out, so that its client does not know the outcome.
     pub(super) fn time_out(&mut self, call: u64) {
         let outcome = Outcome::Unknown {
             code: "DeadlineExceeded".into(),
@@ -420,8 +430,8 @@ impl HistoryScript {
         self.push(What::Return { call, outcome });
     }
 
-    /// Records a complete call: sends it, commits it and returns the reference model's response to the client. Returns
-    /// the call number.
+    /// Records a call from its request to its response. The client sends the call, the cluster commits it, and the
+    /// client receives the response that the reference model gives. Returns the call number.
     pub(super) fn execute(&mut self, client: &str, member: u64, token: Option<u64>, op: Op) -> u64 {
         let call = self.invoke(client, member, token, op);
         let request = self.propose(call);
@@ -430,8 +440,8 @@ impl HistoryScript {
         call
     }
 
-    /// Records a complete call that is committed and succeeds, even if the reference model would reject it. Returns the
-    /// call number.
+    /// Records a call from its request to its response, and forces it to succeed. The call is committed to the log and
+    /// accepted, even if the reference model would reject it. Returns the call number.
     pub(super) fn force_allow(
         &mut self,
         client: &str,
@@ -447,8 +457,8 @@ impl HistoryScript {
         call
     }
 
-    /// Records a complete call that is committed and rejected with `refusal`, even if the reference model would accept
-    /// it. Returns the call number.
+    /// Records a call from its request to its response, and forces it to fail. The call is committed to the log and
+    /// rejected with `refusal`, even if the reference model would accept it. Returns the call number.
     pub(super) fn force_deny(
         &mut self,
         client: &str,
@@ -488,8 +498,8 @@ impl HistoryScript {
         call
     }
 
-    /// Returns the finished history, after appending the final state hashes of each member that has applied the whole
-    /// log.
+    /// Finishes the history and returns it. Before that, it appends an event with the final state hashes for each
+    /// member that has applied the whole log.
     pub(super) fn history(mut self) -> History {
         let index = self.index();
         let digest = self.log.last().unwrap().digest;

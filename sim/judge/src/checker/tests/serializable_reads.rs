@@ -78,8 +78,11 @@ fn verdict_mentions_that_a_read_returned_data_written_after_revocation() {
     assert_violates(&script.history(), "P4", &[call, revocation], &[&words]);
 }
 
-/// Returns a history with a read on a member that has not applied a revocation, and the read's call number. If `healed`
-/// is set, the faults are healed `wait_ms` before the read.
+/// Builds a history in which `revoking_op` revokes alice's access. After `wait_ms` milliseconds, alice reads from a
+/// lagging member that has not applied the revocation. If `healed` is true, all faults are healed at the start of this
+/// wait.
+///
+/// Returns the history and the call number of the read.
 fn stale_read_history(
     wait_ms: u64,
     healed: bool,

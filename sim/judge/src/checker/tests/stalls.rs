@@ -4,8 +4,8 @@ use super::script::*;
 use super::{assert_passes, assert_violates};
 use crate::record::{Op, What};
 
-/// Builds a history in which all faults are healed and member n3 then applies no log entries for `ms` milliseconds.
-/// `prepare` runs at the start of that period.
+/// Builds a history in which member 3 lags although no fault is active. The member applies no log entries for `ms`
+/// milliseconds. The function calls `prepare` at the start of this period, so that a test can add its own events.
 fn script_with_lagging_member(ms: u64, prepare: impl Fn(&mut HistoryScript)) -> HistoryScript {
     let mut script = HistoryScript::new();
     script.push(What::Healed);

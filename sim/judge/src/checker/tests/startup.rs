@@ -6,8 +6,10 @@ use super::{assert_passes, assert_violates};
 use crate::model::Refusal;
 use crate::record::{HealthProbe, Op, Outcome, Reply, What};
 
-/// Builds a history in which member 3 acknowledges a put and then restarts with its store as it was before that put.
-/// Returns the history builder, the call number of root's login, and the applied index of that store.
+/// Builds a history in which member 3 acknowledges a put and then restarts. After the restart, the member's store does
+/// not yet contain the put.
+///
+/// Returns the history builder, the call number of root's login, and the member's applied index after the restart.
 fn restarted_behind_own_write() -> (HistoryScript, u64, u64) {
     let (mut script, root) = HistoryScript::with_auth();
     let old = script.index();
@@ -58,7 +60,8 @@ fn restarted_member_that_has_not_caught_up_is_live_but_not_ready() {
     }
 }
 
-/// Makes member 3 serve `op` from its latest state, with `change` applied to the correct response.
+/// Builds a history in which member 3 answers `op` from its latest state. The function passes the correct response and
+/// its log index to `change`, which may modify the response. Returns the history builder and the call number.
 fn changed_answer(op: Op, change: impl FnOnce(&mut Reply, u64)) -> (HistoryScript, u64) {
     let (mut script, root) = HistoryScript::with_auth();
     let index = script.index();

@@ -43,8 +43,8 @@ impl ScriptedWatch {
         ScriptedWatch { call, revision }
     }
 
-    /// Ends the watch after it has received `changes`. If `ended` is an error, the member cancels the watch with it. If
-    /// it is `None`, the stream breaks.
+    /// Records that the watch received `changes` and then ended. If `ended` holds an error, the member cancelled the
+    /// watch with this error. If `ended` is `None`, the watch's stream broke.
     fn end(&self, script: &mut HistoryScript, changes: Vec<Change>, ended: Option<Refusal>) {
         let ended = ended.map(|refusal| format!("etcdserver: {}", refusal.text()).into());
         let left = false;
@@ -58,7 +58,8 @@ impl ScriptedWatch {
         );
     }
 
-    /// Ends the watch normally: the client receives `changes` and then closes the watch after its planned duration.
+    /// Records that the watch ends normally. The client receives `changes`, and closes the watch itself when the
+    /// planned watch duration is over.
     fn leave(&self, script: &mut HistoryScript, changes: Vec<Change>) {
         let left = true;
         let watched = Watched {
@@ -79,8 +80,8 @@ impl ScriptedWatch {
     }
 }
 
-/// Builds a history in which alice opens a watch and then loses her role between two writes to the watched range.
-/// Returns the history builder, the watch and the number of the revoking call.
+/// Builds a history in which alice opens a watch. A key in the watched range is written, her role is revoked, and the
+/// key is written again. Returns the history builder, the watch, and the number of the call that revoked the role.
 fn watch_with_revocation() -> (HistoryScript, ScriptedWatch, u64) {
     let (mut script, root) = HistoryScript::with_auth();
     let alice = script.log_in("alice", 1, "alice", "old");
@@ -212,8 +213,8 @@ fn watch_must_receive_every_change_once_and_in_order() {
     }
 }
 
-/// Builds a fault-free history in which alice opens a watch, a key is written, her role is revoked, and `after_ms`
-/// milliseconds pass. Returns the history builder, the watch and the number of the revoking call.
+/// Builds a history without faults. Alice opens a watch, a key is written, and her role is revoked. Then `after_ms`
+/// milliseconds pass. Returns the history builder, the watch, and the number of the call that revoked the role.
 fn watch_on_stable_cluster(after_ms: u64) -> (HistoryScript, ScriptedWatch, u64) {
     let (mut script, root) = HistoryScript::with_auth();
     script.push(What::Role {

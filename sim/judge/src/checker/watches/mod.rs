@@ -22,24 +22,28 @@ use crate::words;
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
-/// A watch that a member has created, and whether its user has lost the permission for it.
+/// A watch that a member has created. The struct also records whether the watch's user has since lost the permission to
+/// read the watched keys.
 struct OpenWatch {
     call: u64,
     watcher: WatcherIdentity,
-    /// Number of auth changes that the model had applied when the watch's permission was last checked.
+    /// Number of auth changes that the reference model had applied when the checker last verified this watch's
+    /// permission. The permission needs another check only after this number has changed.
     generation: u64,
     lost: Option<PermissionLoss>,
 }
 
-/// The log index and revision at which a watch lost its read permission, and the error with which it must be cancelled.
+/// Records that a watch lost its read permission. It holds the log index and the key-value revision at which this
+/// happened. It also holds the error with which the member must cancel the watch.
 #[derive(Clone, Copy)]
 struct PermissionLoss {
     index: u64,
-    /// Highest revision that the watch may still receive.
+    /// Highest key-value revision whose events the watch may still receive after it lost its permission.
     revision: i64,
     refusal: Refusal,
-    /// First log index at which the member can notice that the permission is lost. It is higher than `index` if the
-    /// member skipped that log entry by installing a snapshot.
+    /// First log index at which the member can notice that the watch has lost its permission. Normally this equals the
+    /// field `index`, where the permission was lost. It is higher if the member skipped that log entry by installing a
+    /// snapshot.
     noticed: u64,
 }
 
@@ -52,19 +56,21 @@ struct EntriesSkippedBySnapshot {
     to: u64,
 }
 
-/// Checks the watches of a history during and after the replay.
+/// Checks the watch calls of a history. While the raft log is replayed, it tracks the permission of each watch. After
+/// the replay, it checks what each watch received.
 pub(super) struct WatchChecker {
-    /// Call numbers of the watches, grouped by the log index of the state in which each was created.
+    /// Call numbers of the watches. The map's key is the log index of the state in which the member created the watch.
     by_start_index: BTreeMap<u64, Vec<u64>>,
     open: Vec<OpenWatch>,
     skips: Vec<EntriesSkippedBySnapshot>,
-    /// Log index of each compaction and the oldest revision that it kept.
+    /// One element for each compaction. It holds the compaction's log index and the oldest revision that the compaction
+    /// kept.
     compactions: Vec<(u64, i64)>,
     disturbances: UnstablePeriods,
 }
 
 impl WatchChecker {
-    /// Collects the successfully created watches of the history.
+    /// Creates the checker, and collects the watches in the history that a member created successfully.
     pub(super) fn of(evidence: &IndexedHistory<'_>) -> WatchChecker {
         let mut opening: BTreeMap<u64, Vec<u64>> = BTreeMap::new();
         for call in evidence.run.calls.values() {
@@ -89,8 +95,11 @@ impl WatchChecker {
         }
     }
 
-    /// Rechecks the permissions of the open watches, and starts tracking the watches that were created at the log
-    /// indices `indices`. The model must hold the state at the last of these indices.
+    /// Updates the tracked watches for one state of the reference model. `indices` is the range of log indices that
+    /// have this state, and `pass.model` must hold this state.
+    ///
+    /// The method checks again whether each open watch still has its permission. It then starts to track the watches
+    /// that were created in this state.
     pub(super) fn visit_state(&mut self, pass: &ReplayState<'_>, indices: RangeInclusive<u64>) {
         let index = *indices.end();
         let generation = pass.model.accounts().generation();
@@ -129,7 +138,8 @@ impl WatchChecker {
         }
     }
 
-    /// Checks the events and the cancellation that each watch received. Call this after the replay.
+    /// Checks what each watch received: its events and, if the member cancelled it, the cancellation. Call this method
+    /// after the raft log has been replayed.
     pub(super) fn finish(&self, pass: &ReplayState<'_>, findings: &mut CheckFindings) {
         let is_complete = pass.stop_index > pass.evidence.log.end;
         for watch in &self.open {
@@ -172,8 +182,9 @@ impl WatchChecker {
 }
 
 impl WatchChecker {
-    /// Whether the watch was correctly cancelled because its next revision had been compacted. That can happen to a
-    /// slow watch, or to one that starts at a past revision.
+    /// Whether the member cancelled the watch with a "compacted" error and was right to do so. The error is right if
+    /// the next revision to deliver had been compacted. This can happen to a slow watch, or to a watch that starts at a
+    /// past revision.
     fn is_behind_compaction(
         &self,
         pass: &ReplayState<'_>,
@@ -199,7 +210,8 @@ impl WatchChecker {
         compacted.is_some_and(|(_, oldest)| next < *oldest)
     }
 
-    /// Returns a violation if a client that kept its watch open missed an event or the cancellation.
+    /// Returns a violation if a client kept its watch open long enough but did not receive something that was due. This
+    /// can be a watch event, or the cancellation that must follow a lost permission.
     fn check_missed(
         &self,
         pass: &ReplayState<'_>,
@@ -255,11 +267,13 @@ impl WatchChecker {
     }
 }
 
-/// The property that a watch violated, a description of the violation, and a related call, if any.
+/// A violation that the checker found in a watch. The tuple holds the id of the violated property (such as `P13`), a
+/// description of the violation, and the number of a related call, if any.
 type WatchViolation = (&'static str, String, Option<u64>);
 
 impl OpenWatch {
-    /// Checks whether the watch still has its permission after the auth change at `index`.
+    /// Checks whether the watch still has its permission after the auth change at log index `index`. If it does not,
+    /// the method records the loss. `skips` lists the log entries that members skipped by installing snapshots.
     fn recheck(&mut self, pass: &ReplayState<'_>, skips: &[EntriesSkippedBySnapshot], index: u64) {
         let call = pass.evidence.run.call(self.call);
         let end = call.returned.map_or(usize::MAX, |(end, _)| end.event);
@@ -288,8 +302,11 @@ impl OpenWatch {
         });
     }
 
-    /// Returns a violation if the watch received events after losing its permission, or was cancelled for a wrong
-    /// reason. `too_late` is true if the watch was correctly cancelled because its next revision had been compacted.
+    /// Checks how the watch ended. Returns a violation if the watch received events after it had lost its permission,
+    /// or if it was cancelled for a wrong reason.
+    ///
+    /// `too_late` is true if the member correctly cancelled the watch because the next revision to deliver had been
+    /// compacted.
     fn check_end(
         &self,
         pass: &ReplayState<'_>,
@@ -331,7 +348,8 @@ impl OpenWatch {
     }
 }
 
-/// Describes how a watch lost its permission. Also returns the number of the call that revoked it, if known.
+/// Describes how a watch lost its permission. Returns the text and, if it is known, the number of the call that revoked
+/// the permission.
 fn describe_loss(pass: &ReplayState<'_>, lost: PermissionLoss) -> (String, Option<u64>) {
     let PermissionLoss { index, refusal, .. } = lost;
     let by = pass.changes.iter().find(|change| change.index == index);
@@ -347,8 +365,11 @@ fn describe_loss(pass: &ReplayState<'_>, lost: PermissionLoss) -> (String, Optio
     )
 }
 
-/// Returns a violation unless the events that a watch received are a prefix of the events that it should receive. If
-/// the log was not replayed completely, only events up to the model's revision are checked.
+/// Compares the events that a watch received with the events that it should receive. The received events must be a
+/// prefix of the expected events. Otherwise the function returns a violation.
+///
+/// `is_complete` is false if the replay of the raft log stopped early. In that case, only events up to the reference
+/// model's current revision are checked.
 fn check_changes(
     pass: &ReplayState<'_>,
     call: &ClientCall<'_>,
@@ -380,8 +401,8 @@ fn check_changes(
     Some(("P11", sentence, None))
 }
 
-/// Returns the changes that a watch should receive: those in its range that pass its filters, from its start revision
-/// on.
+/// Returns the key changes that a watch should receive. These are the changes that lie in the watched key range, pass
+/// the watch's filters, and are not older than its start revision.
 fn expected_changes(pass: &ReplayState<'_>, call: &ClientCall<'_>) -> Option<Vec<Change>> {
     let (Op::Watch { key, range_end, .. } | Op::WatchWith { key, range_end, .. }) = call.op else {
         return None;
@@ -415,7 +436,8 @@ fn watched<'c>(call: &ClientCall<'c>) -> Option<&'c Watched> {
     }
 }
 
-/// Returns every snapshot installation, with the member's applied index before and after it.
+/// Returns one element for each time that a member installed a snapshot. The element holds the member's applied index
+/// before and after the installation.
 fn snapshot_skips(history: &History) -> Vec<EntriesSkippedBySnapshot> {
     let mut reached: BTreeMap<u64, u64> = BTreeMap::new();
     let mut skips = Vec::new();

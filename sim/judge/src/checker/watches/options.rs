@@ -16,9 +16,11 @@ pub(super) fn is_wanted(op: &Op, change: &Change) -> bool {
     }
 }
 
-/// Checks the previous key-value pairs and the progress notifications that a watch received, and describes the first
-/// wrong one. `written` lists the events that the watch should receive; the events that it did receive must be a prefix
-/// of that list.
+/// Checks the optional data that a watch received: the previous key-value pairs (`prev_kv`) and the progress
+/// notifications. Returns a description of the first wrong item, if any.
+///
+/// `written` lists the events that the watch should receive. The caller must have checked that the received events are
+/// a prefix of this list.
 pub(super) fn check(keys: &Keyspace, call: &ClientCall<'_>, written: &[Change]) -> Option<String> {
     let (Op::WatchWith { start_revision, .. }, Some((_, Outcome::Ok(reply)))) =
         (call.op, call.returned)
@@ -41,9 +43,11 @@ pub(super) fn check(keys: &Keyspace, call: &ClientCall<'_>, written: &[Change]) 
     ahead.or_else(|| progress_goes_back(*start_revision, reply))
 }
 
-/// Describes the first progress notification whose revision is lower than one that the client had already reached, if
-/// any. A client that resumed the watch from that notification would receive events twice, or events from before its
-/// start revision.
+/// Looks for a progress notification that goes backwards, and describes the first one. Such a notification has a lower
+/// revision than the watch had already reached.
+///
+/// This is wrong because a client may resume its watch from the notified revision. The client would then receive events
+/// twice, or receive events from before its start revision.
 fn progress_goes_back(start_revision: i64, reply: &Reply) -> Option<String> {
     let changes = &reply.watched.as_ref()?.changes;
     let mut reached = reply.revision.max(start_revision.saturating_sub(1));

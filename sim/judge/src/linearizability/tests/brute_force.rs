@@ -12,7 +12,8 @@ pub(super) fn has_order<M: Model>(model: &M, history: &History<M>) -> bool {
     extend(model, &calls, &BTreeMap::new())
 }
 
-/// State of each independent part of the system, such as a key, that a call has accessed so far.
+/// The current state of each independent object, such as a key, by the object's name. An object appears in the map only
+/// after a call has accessed it.
 type StatesByPartition<'h, M> = BTreeMap<&'h str, <M as Model>::State>;
 
 fn extend<'h, M: Model>(

@@ -11,7 +11,7 @@ use crate::random::{Rng, thorough};
 use crate::text::Text;
 use crate::verdict::VerdictKind;
 
-/// A model for which random calls and plausible responses can be generated.
+/// A linearizability model that can generate random calls, and a plausible random response for each call.
 trait RandomCallGenerator: Model {
     fn call(rng: &mut Rng) -> Self::Call;
     fn answer(call: &Self::Call, rng: &mut Rng) -> Self::Answer;

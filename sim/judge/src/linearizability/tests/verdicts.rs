@@ -4,7 +4,8 @@ use super::super::{Budget, History, check, check_within};
 use crate::objects::{Register, RegisterAnswer, RegisterCall};
 use crate::verdict::VerdictKind;
 
-/// Returns a history in which 200 values are written and read in sequence, followed by a stale read of the first value.
+/// Returns a history in which each of 200 values is written and then read back. The history ends with a stale read,
+/// which returns the first value.
 fn long_history_with_stale_read() -> History<Register> {
     let mut history = History::new();
     for value in 0..200 {

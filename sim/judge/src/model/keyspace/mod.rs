@@ -12,18 +12,21 @@ use imbl::{OrdMap, Vector};
 use std::cmp::Ordering;
 use std::sync::Arc;
 
-/// One version of a key. A version without a key-value pair is a tombstone.
+/// One version of a key, written at one revision. If the version holds no key-value pair, it is a tombstone: the key
+/// was deleted at that revision.
 #[derive(Clone, Debug)]
 struct KeyVersion {
     revision: i64,
     pair: Option<Arc<Pair>>,
 }
 
-/// The model's multi-version key-value store, with its leases. Clones share their data.
+/// The model's multi-version key-value store, together with its leases. Cloning is cheap, because a clone shares its
+/// memory with the original.
 #[derive(Clone, Debug)]
 pub(crate) struct Keyspace {
     revision: i64,
-    /// Oldest readable revision. Negative until the first compaction.
+    /// Revision of the last compaction, which is the oldest revision that can still be read. It is -1 if there has been
+    /// no compaction.
     compacted: i64,
     keys: OrdMap<Text, Vector<KeyVersion>>,
     pub(super) leases: LeaseTable,
@@ -49,19 +52,20 @@ impl Keyspace {
         self.revision
     }
 
-    /// Returns the oldest readable revision, which is negative until the first compaction.
+    /// Returns the revision of the last compaction, which is the oldest revision that can still be read. Returns -1 if
+    /// there has been no compaction.
     pub(crate) fn compacted(&self) -> i64 {
         self.compacted
     }
 
-    /// Makes `revision` the oldest readable revision. Older versions are kept, so that past watch events can still be
-    /// checked.
+    /// Compacts the keyspace, so that `revision` becomes the oldest revision that clients can read. The model still
+    /// keeps the older versions of the keys, because the checker needs them to verify earlier watch events.
     pub(super) fn compact(&mut self, revision: i64) {
         self.compacted = revision;
     }
 
-    /// Returns a hash of the current and the compacted revision, all key versions and the leases. The chance of a
-    /// collision is negligible.
+    /// Returns a hash of the whole keyspace. The hash covers the current revision, the compacted revision, all versions
+    /// of all keys, and the leases. The chance of a collision is negligible.
     pub(crate) fn fingerprint(&self) -> u128 {
         let mut hasher = FingerprintHasher::of("keys");
         hasher.number(self.revision.cast_unsigned());
@@ -69,12 +73,12 @@ impl Keyspace {
         self.versions_hash ^ self.leases.fingerprint() ^ hasher.finish()
     }
 
-    /// Checks the call's preconditions on leases, keys and revisions.
+    /// Checks that the leases, keys and revisions that the call refers to are available.
     ///
     /// # Errors
-    /// Returns an error for a lease or a missing key first, if there is one. Otherwise returns
-    /// [`Refusal::FutureRevision`] for a revision that does not exist yet, or [`Refusal::Compacted`] for a compacted
-    /// revision.
+    /// Leases and keys are checked first, so an error about a lease or a missing key takes precedence. After that, the
+    /// result is [`Refusal::FutureRevision`] if a requested revision does not exist yet, or [`Refusal::Compacted`] if
+    /// it has been compacted.
     pub(crate) fn check(&self, op: &Op) -> Result<(), Refusal> {
         // A standalone put checks its lease first, whereas a put in a transaction checks its key first.
         self.leases.check(op)?;
@@ -103,7 +107,8 @@ impl Keyspace {
         })
     }
 
-    /// Runs `check` on the call or, for a transaction, on each operation of the branch that would execute.
+    /// Calls the closure `check` on `op`. If `op` is a transaction, calls the closure instead on each operation in the
+    /// branch that the transaction would take. Stops at the first error.
     fn check_each(
         &self,
         op: &Op,
@@ -161,7 +166,7 @@ impl Keyspace {
         reply
     }
 
-    /// Returns the response to a range read, without a header.
+    /// Executes the range read `op` and returns its response. The response header is not filled in.
     pub(super) fn get(&self, op: &Op) -> Reply {
         let Op::Get {
             key,
@@ -190,7 +195,7 @@ impl Keyspace {
         }
     }
 
-    /// Returns the latest version of `key`, if the key exists.
+    /// Returns the current key-value pair of `key`, or `None` if the key does not exist.
     pub(crate) fn pair(&self, key: &str) -> Option<&Pair> {
         self.keys.get(key)?.last()?.pair.as_deref()
     }

@@ -5,8 +5,9 @@ use crate::record::{GetOptions, Op, Pair, Reply, SortBy};
 use crate::text::Text;
 
 impl Keyspace {
-    /// Returns the response to a range read with filters or sorting, without a header. The response's `count` is the
-    /// number of keys in the whole range, before the filters and the limit are applied.
+    /// Executes a range read that has filters or a sort order, and returns its response. The response header is not
+    /// filled in. The response's `count` is the number of keys in the whole range, before the filters and the limit are
+    /// applied.
     pub(super) fn select(&self, op: &Op) -> Reply {
         let Op::GetWith {
             key,
@@ -54,13 +55,16 @@ impl Keyspace {
         }
     }
 
-    /// Returns the key that holds the lock or leads the election `name`. Of the keys under `<name>/`, this is the one
-    /// that was created first.
+    /// Returns the key-value pair of the client that currently owns `name`. If `name` is a lock, the owner is the
+    /// lock's holder. If `name` is an election of etcd's Election service, the owner is its leader.
+    ///
+    /// The owner's key is the oldest of the keys that start with `<name>/`.
     pub(crate) fn holder(&self, name: &str) -> Option<&Pair> {
         self.holder_at(name, i64::MAX)
     }
 
-    /// Returns the key that held the lock or led the election `name` at `revision`.
+    /// Returns the key-value pair of the client that owned `name` at `revision`. If `name` is a lock, the owner is the
+    /// lock's holder. If `name` is an election of etcd's Election service, the owner is its leader.
     pub(crate) fn holder_at(&self, name: &str, revision: i64) -> Option<&Pair> {
         let queue = self.pairs(&format!("{name}/"), &format!("{name}0"), revision);
         queue.into_iter().min_by_key(|pair| pair.create_revision)

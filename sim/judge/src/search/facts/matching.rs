@@ -9,8 +9,8 @@ use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 use std::ops::Bound;
 
-/// The revisions after `low`, up to and including `high`, with the number of unanswered writes to one key that must lie
-/// among them.
+/// An interval of revisions, and the number of times that unanswered calls must have written one key during that
+/// interval. The interval starts just after revision `low` and ends with revision `high`.
 #[derive(Clone, Copy, Debug)]
 struct RevisionInterval {
     low: i64,
@@ -18,14 +18,18 @@ struct RevisionInterval {
     writes: UnansweredWriteCount,
 }
 
-/// Number of writes to a key, within an interval of revisions, that must have been made by calls without a response.
+/// Number of writes to one key, within an interval of revisions, that must have come from unanswered calls. A call is
+/// unanswered if its client received no response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum UnansweredWriteCount {
-    /// Exactly this many puts, as the key's version numbers show.
+    /// Unanswered calls made exactly this many puts. The number follows from the versions of the key that reads
+    /// returned.
     Exactly(i64),
-    /// At least one write, because the key must have been deleted. There may be further writes.
+    /// Unanswered calls wrote the key at least once in the interval. The reads show that the key was deleted, and no
+    /// answered call deleted it.
     AtLeastOne,
-    /// Any number of writes, because the key was deleted afterwards or was not read again.
+    /// Unanswered calls may have written the key any number of times in the interval. No read reveals the number,
+    /// because the key was deleted afterwards or was never read again.
     Any,
 }
 
@@ -40,7 +44,8 @@ impl UnansweredWriteCount {
 }
 
 impl KeyObservations<'_> {
-    /// Returns whether an answered call may have deleted the key after revision `first`, up to and including `last`.
+    /// Returns whether an answered call may have deleted this key after revision `first` and no later than revision
+    /// `last`.
     fn is_deleted(&self, first: i64, last: i64) -> bool {
         first < last
             && self
@@ -50,7 +55,8 @@ impl KeyObservations<'_> {
                 .is_some()
     }
 
-    /// Counts the known puts of the key after revision `first`, up to and including `last`.
+    /// Returns how many puts of this key are known to have happened after revision `first` and no later than revision
+    /// `last`.
     fn puts_between(&self, first: i64, last: i64) -> i64 {
         if first >= last {
             return 0;
@@ -60,13 +66,16 @@ impl KeyObservations<'_> {
     }
 }
 
-/// Number of revisions beyond the current one in which the search matches unanswered writes to revisions without a
-/// known writer.
+/// Number of revisions that the search looks ahead from the current revision. Within this distance, the search checks
+/// that the writes of unanswered calls can account for the revisions that no known call created.
 const LOOKAHEAD_REVISIONS: i64 = 300;
 
 impl KeyFacts<'_> {
-    /// Returns whether the unanswered writes that later reads imply can be matched one-to-one to the revisions whose
-    /// writer is unknown.
+    /// Returns whether the writes of unanswered calls can still account for the revisions that follow the state `keys`.
+    ///
+    /// Later reads can show that a key was written although no answered call wrote it. There can also be revisions for
+    /// which the call that created them is unknown. Each such write needs one such revision of its own, and each such
+    /// revision needs a write.
     pub(in crate::search) fn can_match(&self, keys: &Keyspace) -> bool {
         if self.has_multi_key_writes {
             return true;
@@ -85,9 +94,11 @@ impl KeyFacts<'_> {
             && self.all_revisions_get_writes(from, &intervals)
     }
 
-    /// Splits the revisions after `from` into intervals between the reads of one key, and appends them to `to`. Each
-    /// interval holds the number of unanswered writes that the reads imply. Returns `false` if no sequence of writes
-    /// can explain the reads.
+    /// Works out how many times unanswered calls must have written one key after revision `from`. `observations` holds
+    /// the reads of that key, and `pair` is the key's state at revision `from`.
+    ///
+    /// The reads divide the later revisions into intervals. Each interval is appended to `to`, together with the number
+    /// of unanswered writes that must lie in it. Returns `false` if no sequence of writes can explain the reads.
     fn split_into_intervals(
         &self,
         observations: &KeyObservations<'_>,
@@ -158,8 +169,11 @@ impl KeyFacts<'_> {
         true
     }
 
-    /// Returns whether each write that `intervals` requires can be assigned its own revision, among those whose writer
-    /// is unknown. Serving the interval that ends soonest first is optimal (Jackson's rule).
+    /// Returns whether every write that `intervals` requires can be given a revision of its own, inside its interval.
+    /// Only revisions after `from` that no known call created are available.
+    ///
+    /// Each revision is given to the interval that ends soonest. This greedy choice is optimal, and is known as
+    /// Jackson's rule.
     fn all_writes_get_revisions(&self, from: i64, intervals: &[RevisionInterval]) -> bool {
         let needed = |interval: &&RevisionInterval| interval.writes.at_least() > 0;
         let mut waiting = intervals.iter().filter(needed).peekable();
@@ -188,7 +202,8 @@ impl KeyFacts<'_> {
         }
     }
 
-    /// Returns the first revision after `revision` for which it is unknown which call created it.
+    /// Returns the first unattributed revision after `revision`. A revision is unattributed if the responses do not
+    /// show which call created it.
     fn next_unattributed(&self, revision: i64) -> i64 {
         let mut next = revision.saturating_add(1);
         let from = self.writes.partition_point(|made| *made < next);
@@ -201,8 +216,11 @@ impl KeyFacts<'_> {
         next
     }
 
-    /// Returns whether each revision whose writer is unknown can be assigned to an unanswered write in `intervals`.
-    /// Revisions after the last one with a known writer are ignored.
+    /// Returns whether every revision after `from` can be explained by a write. Only revisions for which the creating
+    /// call is unknown are considered. Each of them must be matched with one of the writes of unanswered calls that
+    /// `intervals` allows.
+    ///
+    /// The check stops at the last revision for which the creating call is known.
     fn all_revisions_get_writes(&self, from: i64, intervals: &[RevisionInterval]) -> bool {
         let last = self.writes.last().copied().unwrap_or(from);
         let last = last.min(from.saturating_add(LOOKAHEAD_REVISIONS));

@@ -12,50 +12,60 @@ use crate::record::{Op, Pair, Reply};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
-/// The key-value revision at which a call executed, and whether the call created the next revision. Both are derived
-/// from its response.
+/// The key-value revision at which a call executed, and whether the call created the next revision. Both facts are
+/// derived from the call's response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct RevisionPosition {
     /// Key-value revision of the store just before the call executed.
     pub(super) revision: i64,
-    /// Whether the call created the next revision.
+    /// Whether the call changed a key, and thereby created the next key-value revision.
     pub(super) writes: bool,
 }
 
-/// Everything that the responses reveal about one key: its values, puts and deletions, by revision.
+/// Everything that the responses reveal about one key: the values that reads returned, and the revisions at which the
+/// key was put or deleted.
 #[derive(Debug, Default)]
 struct KeyObservations<'h> {
-    /// The key-value pair that a read found at each revision, or `None` if the key was absent.
+    /// The results of reading this key, keyed by the revision at which it was read. A result is `None` if the key did
+    /// not exist at that revision.
     seen: BTreeMap<i64, Option<&'h Pair>>,
-    /// Revisions at which a call is known to have put the key.
+    /// Revisions at which some call is known to have written a value to this key.
     puts: BTreeSet<i64>,
-    /// Revisions at which an answered call deleted a key range that may contain the key.
+    /// Revisions at which this key may have been deleted. At each of them, an answered call deleted a key range that
+    /// may contain the key.
     deletes: BTreeSet<i64>,
 }
 
-/// Facts about the values and writes of all keys, derived from the clients' responses.
+/// Facts that the clients' responses reveal about all keys: which values each key had, and at which revisions it was
+/// written.
 #[derive(Debug, Default)]
 pub(super) struct KeyFacts<'h> {
     keys: BTreeMap<&'h str, KeyObservations<'h>>,
-    /// Revisions for which the call that created them is known, in ascending order.
+    /// The revisions that are known to have been created by a particular call, in ascending order.
     writes: Vec<i64>,
-    /// Index of the call that created each revision, where it is known.
+    /// For each key-value revision, the index of the call that created it. A revision has no entry if that call is
+    /// unknown.
     writers: BTreeMap<i64, usize>,
-    /// Whether a call of unknown outcome may write several keys at once, so that writes do not map one-to-one to
-    /// revisions.
+    /// Whether any call of unknown outcome may write several keys at once. If so, several key writes can share one
+    /// revision, and the search cannot assume that each write has a revision of its own.
     has_multi_key_writes: bool,
-    /// Key-value pairs that appeared in responses, by their mod revision and then by key.
+    /// All key-value pairs that appeared in responses. The outer map's key is the pair's mod revision, and the inner
+    /// map's key is the pair's key.
     pairs_by_revision: BTreeMap<i64, BTreeMap<&'h str, &'h Pair>>,
 }
 
-/// Priority with which the search tries a write of unknown outcome. Smaller values are tried first.
+/// Priority with which the linearization search tries a write of unknown outcome as the next call. The variants are
+/// declared from the highest priority to the lowest, so smaller values are tried first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum WritePriority {
-    /// A read shows that a write like this one must have happened by this revision.
+    /// A later read shows that the key must have been written in this way no later than the given revision. The search
+    /// tries such writes first.
     NeededBy(i64),
-    /// No response depends on whether the write took effect.
+    /// No response shows whether the write took effect. The search tries such a write after the writes that a read
+    /// depends on.
     Unobserved,
-    /// The write conflicts with the next read of the key, so another write would have to undo it.
+    /// The write conflicts with the next read of the key. If the write took effect now, another write would have to
+    /// undo it before that read. The search tries such writes last.
     Conflicting,
 }
 
@@ -67,8 +77,11 @@ pub(super) struct PairWithoutWriter {
 }
 
 impl<'h> KeyFacts<'h> {
-    /// Collects the facts about keys from the responses of the calls in `required`. `optional` lists the calls of
-    /// unknown outcome. `at` holds the key-value revision at which each call executed, where it is known.
+    /// Collects the facts that the responses reveal about keys.
+    ///
+    /// `required` holds the indices of the calls whose responses are used. `optional` holds the indices of the calls of
+    /// unknown outcome. `at` has one element for each call: the key-value revision at which the call executed, if that
+    /// revision is known.
     pub(super) fn of(
         calls: &[ObservedCall<'h>],
         required: &[usize],
@@ -200,7 +213,8 @@ impl<'h> KeyFacts<'h> {
         }
     }
 
-    /// Records that the operation may have deleted the keys in its ranges.
+    /// Records, for each key in a range that `op` deletes, that the key may have been deleted at the revision that `op`
+    /// created.
     fn note_deletes(&mut self, op: &Op, at: RevisionPosition) {
         match op {
             Op::Delete { key, range_end, .. } if at.writes => {
@@ -224,8 +238,8 @@ impl<'h> KeyFacts<'h> {
         }
     }
 
-    /// Records the revisions that unanswered calls are known to have created. `pinned` maps the index of each such call
-    /// to its revision.
+    /// Records which revisions were created by unanswered calls, as inferred from later reads. `pinned` maps the index
+    /// of each such call to the revision that the call created.
     pub(super) fn record_inferred_writers(
         &mut self,
         calls: &[ObservedCall<'h>],
@@ -241,7 +255,8 @@ impl<'h> KeyFacts<'h> {
         self.writes.sort_unstable();
     }
 
-    /// Records the contents of a key range at a revision.
+    /// Records that a read of the given key range at `revision` returned `pairs`. Every other known key in the range is
+    /// recorded as absent at that revision.
     fn record_range(&mut self, key: &str, range_end: &str, pairs: &'h [Pair], revision: i64) {
         let span = KeyRange::new(key, range_end);
         for (name, observations) in self
@@ -256,8 +271,8 @@ impl<'h> KeyFacts<'h> {
         }
     }
 
-    /// Returns whether the keys that `op` wrote are consistent with all later reads of them. `after` is the state at
-    /// the revision that `op` created.
+    /// Returns whether the write `op` is consistent with what later reads returned for the keys that it wrote. `after`
+    /// is the keyspace just after `op` was executed.
     pub(super) fn is_write_consistent(&self, op: &Op, after: &Keyspace) -> bool {
         let revision = after.revision();
         let made = self.pairs_by_revision.get(&revision).into_iter().flatten();
@@ -285,8 +300,8 @@ impl<'h> KeyFacts<'h> {
         fits
     }
 
-    /// Returns whether a put (`written`) or a deletion (`None`) of a key at `revision` is consistent with the next read
-    /// of that key.
+    /// Returns whether a write to a key at `revision` is consistent with the next read of that key. For a put,
+    /// `written` is the key-value pair that the put stored. For a deletion, `written` is `None`.
     fn is_consistent_with_next_read(
         &self,
         observations: &KeyObservations<'_>,
@@ -309,8 +324,9 @@ impl<'h> KeyFacts<'h> {
             && missing <= self.count_unattributed(revision, seen.mod_revision)
     }
 
-    /// Returns how many puts by unanswered calls must lie between two versions of a key, `pair` and the later `seen`.
-    /// This is the difference of their version numbers, minus the puts that are already known.
+    /// Returns how many times unanswered calls must have put a key between two of its versions. `pair` is the earlier
+    /// version, and `seen` is the later one. The result is the difference between their version numbers, minus the
+    /// number of puts that are already known to lie between them.
     fn missing_puts(&self, observations: &KeyObservations<'_>, pair: &Pair, seen: &Pair) -> i64 {
         if seen.mod_revision <= pair.mod_revision {
             return 0;
@@ -326,7 +342,8 @@ impl<'h> KeyFacts<'h> {
             .saturating_sub(by_known)
     }
 
-    /// Counts the revisions after `first`, up to and including `last`, for which it is unknown which call created them.
+    /// Counts the unattributed revisions after `first`, up to and including `last`. A revision is unattributed if the
+    /// responses do not show which call created it.
     fn count_unattributed(&self, first: i64, last: i64) -> i64 {
         let upto = |revision: i64| self.writes.partition_point(|made| *made <= revision);
         let made = upto(last) - upto(first);
@@ -334,8 +351,8 @@ impl<'h> KeyFacts<'h> {
             .saturating_sub(i64::try_from(made).unwrap_or(0))
     }
 
-    /// Returns how early the search should try a write whose outcome is unknown, in this state. Smaller values are
-    /// tried first.
+    /// Returns the priority with which the search should try `op` as the next call in `state`. `op` is a write whose
+    /// outcome is unknown. Writes with a smaller priority value are tried first.
     pub(super) fn priority(&self, op: &Op, state: &Keyspace) -> WritePriority {
         let (Op::Put { key, .. } | Op::Delete { key, .. }) = op else {
             return WritePriority::Unobserved;
@@ -363,11 +380,13 @@ impl<'h> KeyFacts<'h> {
         }
     }
 
-    /// Finds each unanswered call that is the only possible writer of a key-value pair that a read returned. Returns
-    /// the revision that each such call created.
+    /// Finds the unanswered calls that must have taken effect, because a read returned a key-value pair that no other
+    /// call can have written. `optional` holds the indices of the unanswered calls.
+    ///
+    /// Returns a map from the index of each call that was found to the revision that the call created.
     ///
     /// # Errors
-    /// Returns a key-value pair that a read returned but that no call can have written.
+    /// Fails if a read returned a key-value pair that no call at all can have written. The error identifies that pair.
     pub(super) fn infer_writers(
         &self,
         calls: &[ObservedCall<'_>],
@@ -407,7 +426,8 @@ impl<'h> KeyFacts<'h> {
     }
 }
 
-/// Calls `each` with every key range that the operation may write.
+/// Calls the closure `each` once for every key range that `op` may write. The closure's arguments are the first key and
+/// the range end.
 fn for_each_written(op: &Op, each: &mut dyn FnMut(&str, &str)) {
     match op {
         Op::Put { key, .. } => each(key, ""),

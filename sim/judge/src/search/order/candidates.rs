@@ -6,17 +6,20 @@ use super::{LOOKAHEAD_EVENTS, OrderResult, OrderSearch};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-/// Percentage of choice points at which a randomised search tries the calls of unknown outcome first, before the calls
-/// that must be linearized.
+/// Probability, in percent, that a randomised search tries the calls of unknown outcome first when it chooses the next
+/// call. Normally the search first tries the calls that the linearization must include.
 const OPTIONAL_FIRST_PERCENT: u64 = 3;
 
-/// Probability, in percent, that a randomised search swaps two adjacent calls of unknown outcome in its ranked list of
-/// candidates.
+/// Probability, in percent, that a randomised search swaps two neighbouring candidates. This applies to the ranked list
+/// of the calls of unknown outcome that could come next in the linearization.
 const SWAP_PERCENT: u64 = 20;
 
 impl OrderSearch<'_, '_, '_, '_> {
-    /// Returns the calls to try first as the next one in the linearization, and whether the list includes the calls of
-    /// unknown outcome.
+    /// Returns the first batch of candidates for the next call in the linearization. Each tuple holds a call's index,
+    /// whether the call changes the state, and the state after the call.
+    ///
+    /// The second return value says whether the batch includes the calls of unknown outcome. Usually it does not, and
+    /// the search tries those calls only after the whole batch has failed.
     pub(super) fn candidates(
         &mut self,
         state: &SearchState,
@@ -29,8 +32,11 @@ impl OrderSearch<'_, '_, '_, '_> {
         (found, has_optional)
     }
 
-    /// Returns the calls that can come next, among those that must be in the linearization. The call that has to take
-    /// effect soonest is last.
+    /// Returns the calls that the search can append to the linearization in `state`. Only calls that every
+    /// linearization must include are considered, such as answered calls.
+    ///
+    /// Each tuple holds the call's index, whether the call changes the state, and the state after the call. The call
+    /// that must take effect soonest is last in the list.
     fn next_required(&mut self, state: &SearchState) -> Vec<(usize, bool, SearchState)> {
         let mut found = Vec::new();
         let deadline = self.deadline();
@@ -55,10 +61,12 @@ impl OrderSearch<'_, '_, '_, '_> {
         found
     }
 
-    /// Returns the calls of unknown outcome that can come next in the linearization, with the most useful last.
+    /// Returns the calls of unknown outcome that the search can append to the linearization in `state`. Each tuple
+    /// holds the call's index, whether the call changes the state, and the state after the call.
     ///
-    /// A call ranks highest if it makes the most urgent answered call valid. The other calls are ranked by how soon
-    /// they are needed.
+    /// The list is sorted so that the most promising call is last. Among the calls that the linearization must still
+    /// include, one has the earliest deadline. A candidate is most promising if it makes the response of that call
+    /// correct. Otherwise a candidate ranks higher the sooner some later response depends on it.
     pub(super) fn next_optional(&mut self, state: &SearchState) -> Vec<(usize, bool, SearchState)> {
         let mut found = Vec::new();
         let deadline = self.deadline();
@@ -96,8 +104,11 @@ impl OrderSearch<'_, '_, '_, '_> {
             .collect()
     }
 
-    /// Finds a valid order for the remaining calls of each user and role, starting from `state`. Returns the calls of
-    /// unknown outcome that those orders use, each with the index of the history event by which it must take effect.
+    /// Finds out which calls of unknown outcome are probably needed soon. To do so, it linearizes the remaining calls
+    /// of each user and each role separately, starting from `state`.
+    ///
+    /// Returns the calls of unknown outcome that those linearizations use. The map's key is the index of such a call.
+    /// The value is the index of the history event by which the call must take effect.
     fn needed_by_slices(&mut self, state: &SearchState) -> BTreeMap<usize, usize> {
         let mut wanted = BTreeMap::new();
         let until = self.deadline().saturating_add(LOOKAHEAD_EVENTS);
@@ -119,8 +130,8 @@ impl OrderSearch<'_, '_, '_, '_> {
         wanted
     }
 
-    /// Returns true with a probability of `percent` percent in a randomised search. Always returns false in a search
-    /// that is not randomised.
+    /// Decides at random whether the search deviates from its usual ranking of the candidate calls. In a randomised
+    /// search, the result is true in `percent` out of 100 cases. In any other search, the result is always false.
     fn should_deviate(&mut self, percent: u64) -> bool {
         self.rng.as_mut().is_some_and(|luck| luck.chance(percent))
     }

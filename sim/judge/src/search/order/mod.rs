@@ -28,10 +28,11 @@ use crate::random::Rng;
 use crate::record::Op;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Result of a single search for an order.
+/// Result of one depth-first search for a linearization, without restarts.
 #[derive(Debug)]
 pub(super) enum OrderResult {
-    /// This order of the calls explains every response.
+    /// The search found a linearization that explains every response. The field holds the indices of the calls in that
+    /// order.
     Order(Vec<usize>),
     /// No valid order of the calls exists. Holds the longest valid partial order that the search reached.
     NoOrder(Vec<usize>),
@@ -39,82 +40,101 @@ pub(super) enum OrderResult {
     OverBudget(Vec<usize>),
 }
 
-/// Maximum number of steps of one lookahead, which is a nested search over the remaining calls of one user or role. If
-/// it needs more steps, those calls are assumed to have a valid order.
+/// Maximum number of steps in one lookahead. A lookahead is a nested search that checks whether the remaining calls of
+/// one user or role (a slice of the history) can still be linearized. If a lookahead reaches this limit, the main
+/// search assumes that they can.
 const SLICE_STEPS_MAX: u64 = 20_000;
 
-/// Number of slices (the calls of one user or role) that are searched again when the main search backtracks. The slices
-/// that most recently had no valid order are chosen.
+/// Number of slices that the search checks again each time it backtracks. A slice is the subset of the calls that
+/// concern one user or one role. The search picks the slices that most recently led to a dead end.
 const RECHECKED_SLICES: usize = 6;
 
-/// Length of a limited lookahead, in history events. It is counted from the earliest return among the calls that are
-/// not yet in the linearization.
+/// Number of history events that a limited lookahead covers. A lookahead is a nested search that checks whether the
+/// remaining calls of one user or role can still be linearized. The events are counted from the first return event of a
+/// call that is not yet in the linearization.
 const LOOKAHEAD_EVENTS: usize = 400;
 
-/// Maximum number of memoised visits per state. Each visit stores the set of calls of unknown outcome that were used to
-/// reach the state. Comparing more sets is not worth the time.
+/// Maximum number of earlier visits that the search remembers for one state.
+///
+/// For each visit, the search stores which calls of unknown outcome it had linearized on the way to the state. Every
+/// later visit is compared with all stored visits, and comparing with more of them is not worth the time.
 const VISITS_PER_STATE_MAX: usize = 16;
 
-/// A choice point on the search stack.
+/// One frame on the stack of the depth-first linearization search. It holds a state at which the search must choose the
+/// next call, and the choices that it has not tried yet.
 struct SearchFrame {
     state: SearchState,
-    /// Number of calls in the partial linearization when this choice point was reached.
+    /// Length that the partial linearization had when this stack frame was pushed. Backtracking to this frame truncates
+    /// the linearization to this length.
     length: usize,
-    /// Calls that have not been tried yet as the next one, with the most promising last. Each tuple holds the call's
-    /// index, whether the call changes the state, and the resulting state.
+    /// The calls that could come next in the linearization and that the search has not tried yet. The most promising
+    /// call is last. Each tuple holds the call's index, whether the call changes the state, and the state after the
+    /// call.
     candidates: Vec<(usize, bool, SearchState)>,
-    /// Whether the calls of unknown outcome have been added to `candidates`.
+    /// Whether the calls of unknown outcome have already been added to `candidates`. The search normally adds them only
+    /// after all other candidates have failed.
     has_optional: bool,
 }
 
-/// State of one depth-first search for an order of the calls.
+/// One depth-first search for a linearization of a history's calls. The struct holds the partial linearization that has
+/// been built so far, and the calls that remain.
 pub(super) struct OrderSearch<'p, 'g, 'c, 'h> {
     problem: &'p OrderSearchInput<'g, 'c, 'h>,
     placed: Vec<bool>,
     order: Vec<usize>,
-    /// Calls that must still be added to the linearization, because they were answered or are known to have taken
-    /// effect.
+    /// Indices of the calls that must still be added to the linearization. A call must be added if it was answered, or
+    /// if it is otherwise known to have taken effect.
     required: IndexList,
     optional: IndexList,
-    /// Calls that must still be added to the linearization, as `(deadline, call index)`. The deadline is the index of
-    /// the history event before which the call must take effect.
+    /// The deadline of each call that must still be added to the linearization, stored as `(deadline, call index)`. A
+    /// deadline is the index of the history event before which the call must take effect.
     deadlines: BTreeSet<(usize, usize)>,
-    /// For each key-value revision, the number of calls that saw it without writing and that must still be added to the
-    /// linearization.
+    /// For each key-value revision, the number of calls that read the store at that revision and are not yet in the
+    /// linearization. Calls that write are not counted.
     readers: BTreeMap<i64, u32>,
-    /// For each key-value revision, the call that creates the next revision, if that call must still be added to the
-    /// linearization.
+    /// The writes that must still be added to the linearization. Each entry maps a key-value revision `r` to the index
+    /// of the call that creates revision `r + 1`.
     writers: BTreeMap<i64, usize>,
-    /// Number of calls that must still be added to the linearization, by `(key-value revision, whether the call
-    /// writes)`. Used only in a search over the calls of one user or role, to keep them in revision order.
+    /// Counts the calls that must still be added to the linearization. The map's key is the pair `(key-value revision
+    /// at which the call executed, whether the call writes)`.
+    ///
+    /// Only a search over the calls of one user or role uses these counts. They let it add the calls in the order of
+    /// their revisions.
     remaining_by_revision: BTreeMap<(i64, bool), u32>,
-    /// For each auth revision, the number of successful AuthStatus calls that returned it and are not yet in the
-    /// linearization.
+    /// Counts the successful AuthStatus calls that are not yet in the linearization. The map's key is the auth revision
+    /// that the calls returned.
     auth_status_calls: BTreeMap<u64, u32>,
-    /// Number of calls that failed with a future-revision error and are not yet in the linearization.
+    /// Number of calls that are not yet in the linearization and that failed with etcd's error "required revision is a
+    /// future revision".
     future_revision_errors: u32,
-    /// For each AuthStatus call that is not yet in the linearization: the auth revision that it returned, and the
-    /// number of auth changes that must still be linearized before it.
+    /// One entry for each AuthStatus call that is not yet in the linearization, keyed by the call's index. The value is
+    /// a pair. Its first element is the auth revision that the call returned. Its second element is the number of auth
+    /// changes that must still be linearized before the call.
     pending_auth_changes: BTreeMap<usize, (u64, u64)>,
-    /// For each AuthStatus call, the number of additional auth changes that can precede it without exceeding the auth
-    /// revision that it returned. Changes that are already known to precede it are not included. Used only in a search
-    /// over the calls of one user or role.
+    /// For each AuthStatus call, the number of extra auth changes that may still be linearized before that call. With
+    /// more of them, the auth revision would exceed the value that the call returned. Changes that are already known to
+    /// precede the call do not count as extra.
+    ///
+    /// Only a search over the calls of one user or role uses this map.
     extra_changes_allowed: BTreeMap<usize, u64>,
     extra_changes_made: u64,
-    /// For each call in the partial linearization, whether it incremented the auth revision without being known in
-    /// advance to do so. `extra_changes_made` counts these calls.
+    /// One flag for each call in the partial linearization, which says whether the call is an extra change. An extra
+    /// change is a call that incremented the auth revision, although the search could not know in advance that it
+    /// would. `extra_changes_made` is the number of flags that are true.
     is_extra_change: Vec<bool>,
-    /// Inputs of the lookahead searches, one for each slice (the calls of one user or role). A slice is searched again
-    /// after each step that affects it.
+    /// One search input for each slice of the history. A slice is the subset of the calls that concern one user or one
+    /// role. Whenever the search linearizes a call that affects a slice, it checks that the rest of that slice can
+    /// still be linearized.
     slices: &'p [OrderSearchInput<'g, 'c, 'h>],
-    /// Indices into `slices`, in the order in which they are checked. A slice that had no valid order moves to the
-    /// front.
+    /// The order in which the search checks the elements of `slices`, as a list of indices. When the calls of a slice
+    /// turn out not to be linearizable, that slice moves to the front, because it is likely to fail again.
     slice_order: Vec<usize>,
-    /// For each login, the concurrent calls that may invalidate its token: creations, deletions and password changes of
-    /// its user, and AuthDisable.
+    /// For each login, the concurrent calls that may invalidate the login's token. All calls are given by their index.
+    /// Such a call creates the login's user, deletes that user, changes that user's password, or disables auth.
     token_invalidators: BTreeMap<usize, Vec<usize>>,
-    /// Hash of the set of calls in the partial linearization, except for those that could be left out.
-    /// `placed_optional` holds those as a bit set.
+    /// Hash of the set of calls that have been added to the linearization so far. The hash omits calls of unknown
+    /// outcome, which a linearization need not include. The bit set `placed_optional` records which of those calls have
+    /// been added.
     placed_hash: u128,
     placed_optional: Vec<u64>,
     visited: BTreeMap<u128, Vec<Box<[u64]>>>,
@@ -122,13 +142,16 @@ pub(super) struct OrderSearch<'p, 'g, 'c, 'h> {
     budget: Budget,
     best: Vec<usize>,
     best_required: usize,
-    /// Random source that perturbs the order in which candidate calls are tried, or `None` to use the heuristic order.
+    /// Random number generator that shuffles the order in which the search tries candidate calls. If it is `None`, the
+    /// search always tries the most promising call first.
     rng: Option<Rng>,
 }
 
 impl<'p, 'g, 'c, 'h> OrderSearch<'p, 'g, 'c, 'h> {
-    /// Creates a search without running it. Each element of `parts` holds the calls of one user or role, which the
-    /// search uses to look ahead for dead ends. `parts` may be empty.
+    /// Creates a linearization search over the calls in `problem`, without running it.
+    ///
+    /// Each element of `parts` holds only the calls that concern one user or one role. The search checks these smaller
+    /// sets of calls as it goes, to detect dead ends early. `parts` may be empty.
     pub(super) fn new(
         problem: &'p OrderSearchInput<'g, 'c, 'h>,
         parts: &'p [OrderSearchInput<'g, 'c, 'h>],
@@ -175,8 +198,11 @@ impl<'p, 'g, 'c, 'h> OrderSearch<'p, 'g, 'c, 'h> {
         search
     }
 
-    /// Runs a nested search from `state` over the calls in `part` (one user or role) that are not yet in the
-    /// linearization. Only calls that return by the history event `until` have to be ordered.
+    /// Checks whether the remaining calls of one user or role can still be linearized, by running a nested search that
+    /// starts from `state`.
+    ///
+    /// `part` holds the calls of that user or role. Calls that are already in the linearization are skipped. `until` is
+    /// the index of a history event, and the nested search may omit calls that return after that event.
     fn look_ahead(
         &mut self,
         part: &OrderSearchInput<'g, 'c, 'h>,
@@ -205,11 +231,12 @@ impl<'p, 'g, 'c, 'h> OrderSearch<'p, 'g, 'c, 'h> {
         result
     }
 
-    /// Returns whether the remaining calls of each user and role (each slice) still have a valid order after the call
-    /// `id` was added to the linearization.
+    /// Returns whether every slice can still be linearized, now that the call `id` has been added to the linearization.
+    /// A slice is the subset of the calls that concern one user or one role.
     ///
-    /// A slice that the call affects is searched to its end. If the call has an unknown outcome and may increment the
-    /// auth revision, the other slices are searched too, but only for `LOOKAHEAD_EVENTS` events.
+    /// If the call affects a slice, all remaining calls of that slice are searched. The other slices are searched only
+    /// if the call has an unknown outcome and may increment the auth revision. Those searches cover only the next
+    /// `LOOKAHEAD_EVENTS` events of the history.
     fn slices_remain_solvable(&mut self, id: usize, state: &SearchState) -> bool {
         let op = self.problem.call(id).op;
         let uses_auth_revision = self.optional.was_created_with(id) && may_bump_auth_revision(op);
@@ -236,7 +263,9 @@ impl<'p, 'g, 'c, 'h> OrderSearch<'p, 'g, 'c, 'h> {
         true
     }
 
-    /// Makes the search try candidates in a random order seeded by `attempt`. Attempt 0 keeps the heuristic order.
+    /// Makes the search vary at random the order in which it tries candidate calls. `attempt` is the number of this
+    /// attempt, and is used as the random seed. If `attempt` is 0, the search is not randomised and always tries the
+    /// most promising call first.
     pub(super) fn randomised(mut self, attempt: u64) -> Self {
         self.rng = (attempt > 0).then_some(Rng(attempt));
         self
@@ -295,9 +324,11 @@ impl<'p, 'g, 'c, 'h> OrderSearch<'p, 'g, 'c, 'h> {
         }
     }
 
-    /// Backtracks several levels at once. Pops a stack frame, even one with untried candidates, if the remaining calls
-    /// of some user or role have no valid order from its state. Only the users and roles that failed most recently are
-    /// checked.
+    /// Backtracks over several stack frames at once, to leave a dead end quickly.
+    ///
+    /// The top frame is popped if the remaining calls of some user or role cannot be linearized from the frame's state.
+    /// This happens even if the frame still has untried candidates, and it is repeated for the next frame. Only the
+    /// users and roles that most recently led to a dead end are checked.
     fn jump_back(&mut self, frames: &mut Vec<SearchFrame>) {
         while let Some(frame) = frames.last() {
             self.backtrack_to(frame.length);
@@ -321,8 +352,8 @@ impl<'p, 'g, 'c, 'h> OrderSearch<'p, 'g, 'c, 'h> {
         }
     }
 
-    /// Replays an order that is known to be valid. Returns an error at the first step that the search would have
-    /// pruned.
+    /// Tests the search's pruning rules, by appending the calls in `order` to the linearization one by one. `order`
+    /// must be a valid linearization. Returns an error at the first call that the pruning rules would have rejected.
     #[cfg(test)]
     pub(super) fn follow(&mut self, order: &[usize]) -> Result<(), String> {
         let mut state = SearchState::default();
@@ -371,8 +402,9 @@ impl<'p, 'g, 'c, 'h> OrderSearch<'p, 'g, 'c, 'h> {
         Ok(())
     }
 
-    /// For a call of unknown outcome, returns the first identical call that is not yet in the linearization. For any
-    /// other call, returns `id`.
+    /// Returns the call that the search would try in place of the call `id`. If the outcome of `id` is unknown, this is
+    /// the first call with the same token and operation that is not yet in the linearization. Otherwise it is `id`
+    /// itself.
     #[cfg(test)]
     fn first_identical(&self, id: usize) -> usize {
         let call = self.problem.call(id);
@@ -407,8 +439,9 @@ impl<'p, 'g, 'c, 'h> OrderSearch<'p, 'g, 'c, 'h> {
         }
     }
 
-    /// Returns the index of the history event before which the next call must take effect. This is the earliest
-    /// deadline among the calls that must still be linearized.
+    /// Returns the earliest deadline among the calls that the linearization must still include. A deadline is the index
+    /// of the history event before which a call must take effect. The next call in the linearization must therefore
+    /// take effect before that event.
     fn deadline(&self) -> usize {
         self.deadlines.first().map_or(usize::MAX, |(end, _)| *end)
     }
@@ -423,8 +456,10 @@ impl<'p, 'g, 'c, 'h> OrderSearch<'p, 'g, 'c, 'h> {
         }
     }
 
-    /// Appends to the linearization every call that is valid now and for which no later position needs to be tried.
-    /// This avoids branching. Returns the resulting state.
+    /// Appends to the linearization all calls that are safe to append now, and returns the resulting state.
+    ///
+    /// A call is safe to append if it is valid in the current state, and if delaying it could not help to find a
+    /// linearization. The search need not try any other position for such a call.
     fn place_safe_calls(&mut self, mut state: SearchState) -> SearchState {
         let mut moved = true;
         while moved {
@@ -460,11 +495,11 @@ impl<'p, 'g, 'c, 'h> OrderSearch<'p, 'g, 'c, 'h> {
         state
     }
 
-    /// Returns whether a call that changes nothing in the current state could change the state if it came later in the
-    /// linearization.
+    /// Returns whether the call `id` could change the state if it came later in the linearization, given that it
+    /// changes nothing now. An example is a call that grants a role which the user has at the moment.
     ///
-    /// Most calls cannot: the response of a key-value call shows what it changed, and other calls fail if they have
-    /// nothing to change.
+    /// For most calls the result is false. The response of a key-value call already shows what the call changed. Most
+    /// other calls fail if they have nothing to change.
     fn may_matter_later(&self, id: usize) -> bool {
         let op = self.problem.call(id).op;
         let depends = matches!(
@@ -475,8 +510,9 @@ impl<'p, 'g, 'c, 'h> OrderSearch<'p, 'g, 'c, 'h> {
         (depends && !is_refused) || self.must_change(id)
     }
 
-    /// Returns whether the call got no response but is known to have changed state that this search tracks. The call is
-    /// then invalid at any position where it changes nothing.
+    /// Returns whether the call `id` must change the state at its position in the linearization. This is true if the
+    /// call got no response, but other responses prove that it changed some state that this search tracks. The search
+    /// rejects any position at which such a call would change nothing.
     fn must_change(&self, id: usize) -> bool {
         let knows = match self.problem.scope {
             SearchScope::Whole => true,
@@ -485,8 +521,9 @@ impl<'p, 'g, 'c, 'h> OrderSearch<'p, 'g, 'c, 'h> {
         knows && self.required.was_created_with(id) && self.problem.is_certain(id)
     }
 
-    /// Returns whether the call can come next in the linearization, judging only by the calls that must precede it and
-    /// by its key-value revision. This is a cheap filter before the call is executed on the model.
+    /// Returns whether the call `id` might come next in the linearization. This is a cheap test that the search makes
+    /// before it executes the call on the model. It checks only two things: that all calls which must precede this call
+    /// are already linearized, and that the call's key-value revision fits.
     fn may_be_next(&self, id: usize, state: &SearchState) -> bool {
         let waits = |other: &usize| self.required.was_created_with(*other) && !self.placed[*other];
         if self.problem.predecessors(id).iter().any(waits) {
@@ -503,8 +540,10 @@ impl<'p, 'g, 'c, 'h> OrderSearch<'p, 'g, 'c, 'h> {
         }
     }
 
-    /// Returns whether the call `id` may change the state from `before` to `after` at this point. It may not if that
-    /// makes a remaining call impossible, for example a read that still has to see `before`.
+    /// Returns whether the call `id` may change the state from `before` to `after` at this point of the linearization.
+    ///
+    /// The change is not allowed if it would rule out the response of a call that is not linearized yet. An example is
+    /// a read whose response shows the state `before`.
     fn is_transition_allowed(&self, id: usize, before: &SearchState, after: &SearchState) -> bool {
         if matches!(self.problem.scope, SearchScope::Slice(_)) {
             return self.fits_before_auth_status_calls(id); // A slice's revisions differ from the cluster's.
@@ -552,9 +591,12 @@ impl<'p, 'g, 'c, 'h> OrderSearch<'p, 'g, 'c, 'h> {
                 })
     }
 
-    /// Returns whether the call can be linearized now without raising the auth revision above the value that a
-    /// remaining AuthStatus call returned. Always true if the call cannot increment the revision, or if its increment
-    /// is already accounted for.
+    /// Returns whether the call `id` can be appended to the linearization without making the auth revision too high.
+    /// The auth revision is too high if it exceeds the value returned by an AuthStatus call that is not yet in the
+    /// linearization.
+    ///
+    /// Always returns true if the call cannot increment the auth revision. Also always returns true if the call is
+    /// known to increment it, because the search has counted that increment in advance.
     fn fits_before_auth_status_calls(&self, id: usize) -> bool {
         if !self.would_be_extra_change(id) {
             return true;
@@ -566,8 +608,10 @@ impl<'p, 'g, 'c, 'h> OrderSearch<'p, 'g, 'c, 'h> {
         waiting.all(|(_, room)| self.extra_changes_made < *room)
     }
 
-    /// Returns whether a state-changing call can be appended to the linearization at once, without trying later
-    /// positions. This is so if any valid order in which it comes later stays valid when it is moved here.
+    /// Returns whether the search can append the call `id` to the linearization now, without also trying later
+    /// positions for it. The call changes the state from `before` to `after`.
+    ///
+    /// This is safe if moving the call from any later position to the current one can never make a valid order invalid.
     fn is_safe_to_place(&self, id: usize, before: &SearchState, after: &SearchState) -> bool {
         if after.model.kv_revision() != before.model.kv_revision() {
             return self.future_revision_errors == 0;
@@ -576,8 +620,12 @@ impl<'p, 'g, 'c, 'h> OrderSearch<'p, 'g, 'c, 'h> {
         movers.is_some_and(|movers| movers.iter().all(|mover| self.placed[*mover]))
     }
 
-    /// Memoises the state. Returns `false` if the search can skip it. That is so if the state was reached before with
-    /// the same mandatory calls, and with only a subset of the calls of unknown outcome that are used now.
+    /// Records that the search has reached `state`. Returns `false` if the search can skip the state because an earlier
+    /// visit covers this one.
+    ///
+    /// An earlier visit covers this one if two conditions hold. First, both visits have linearized the same calls, not
+    /// counting calls of unknown outcome. Second, every call of unknown outcome that the earlier visit had linearized
+    /// is also linearized now.
     fn visit(&mut self, state: &SearchState) -> bool {
         let key = self.placed_hash ^ state.fingerprint(self.problem.scope);
         let sets = self.visited.entry(key).or_default();
@@ -614,7 +662,8 @@ fn always_bumps_auth_revision(op: &Op) -> bool {
     )
 }
 
-/// Returns whether the operation increments the auth revision whenever it changes the state.
+/// Returns whether `op` is a kind of operation that can increment the auth revision. Such an operation increments it
+/// unless the operation changes nothing, like granting a role that the user already has.
 fn may_bump_auth_revision(op: &Op) -> bool {
     always_bumps_auth_revision(op) || matches!(op, Op::GrantRole { .. } | Op::AuthDisable {})
 }

@@ -9,7 +9,8 @@ use crate::record::{Op, Reply};
 use std::collections::BTreeMap;
 
 impl OrderSearch<'_, '_, '_, '_> {
-    /// Appends a call to the partial linearization. `changes` is whether the call changes the state at this position.
+    /// Appends the call `id` to the linearization that the search is building. Pass true for `changes` if the call
+    /// changes the state at this position.
     pub(super) fn place(&mut self, id: usize, changes: bool) {
         let is_extra = changes && self.would_be_extra_change(id);
         self.placed[id] = true;
@@ -41,8 +42,10 @@ impl OrderSearch<'_, '_, '_, '_> {
         }
     }
 
-    /// Updates the counters of remaining calls for a call that must be linearized. `is_pending` is false when the call
-    /// is added to the linearization, and true when it is not in it yet or is removed again.
+    /// Updates the counters that track which calls must still be added to the linearization.
+    ///
+    /// Pass true for `is_pending` to count the call `id` as still to be added. This is done at the start of the search,
+    /// and when backtracking removes the call. Pass false when the call is added to the linearization.
     pub(super) fn set_pending(&mut self, id: usize, is_pending: bool) {
         let mut hasher = FingerprintHasher::of("placed");
         hasher.number(id as u64);
@@ -97,24 +100,27 @@ impl OrderSearch<'_, '_, '_, '_> {
         }
     }
 
-    /// Returns whether the call may increment the auth revision without being known in advance to do so. Such a call is
-    /// not included in the counts of `pending_auth_changes`.
+    /// Returns whether the call `id` would be an extra auth change. An extra change may increment the auth revision,
+    /// but the search cannot know in advance that it will. The counts in `pending_auth_changes` do not include extra
+    /// changes.
     pub(super) fn would_be_extra_change(&self, id: usize) -> bool {
         may_bump_auth_revision(self.problem.call(id).op)
             && (self.optional.was_created_with(id) || !self.must_bump_auth_revision(id))
     }
 
-    /// Returns whether the call increments the auth revision whenever it succeeds, regardless of its position in the
-    /// linearization.
+    /// Returns whether the call `id` is certain to increment the auth revision if it succeeds, at whichever position
+    /// the search puts it in the linearization.
     pub(super) fn must_bump_auth_revision(&self, id: usize) -> bool {
         let op = self.problem.call(id).op;
         always_bumps_auth_revision(op)
             || (self.problem.is_certain(id) && may_bump_auth_revision(op))
     }
 
-    /// Updates `pending_auth_changes` for an AuthStatus call that returned the auth revision `revision`. If
-    /// `is_pending` is true, records how many auth changes must still be linearized before the call. Otherwise removes
-    /// that record.
+    /// Adds or removes the entry of one AuthStatus call in `pending_auth_changes`. `status_call` is the index of that
+    /// call, and `revision` is the auth revision that it returned.
+    ///
+    /// If `is_pending` is true, the entry is added. It counts the auth changes that must still be linearized before the
+    /// AuthStatus call. If `is_pending` is false, the entry is removed.
     pub(super) fn set_auth_status_pending(
         &mut self,
         status_call: usize,

@@ -10,13 +10,15 @@ use proptest::prelude::*;
 use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
 use std::cell::Cell;
 
-/// Step and state limits that are more than enough to search a dozen calls.
+/// Limits on the steps and the stored states of a linearization search. They are more than enough for a history of a
+/// dozen calls.
 pub(super) const AMPLE_BUDGET: Budget = Budget {
     steps: 1_000_000,
     states: 100_000,
 };
 
-/// Returns the small history for a seed, with one random mutation if `mutated` is set.
+/// Generates the small history for `seed`. If `mutated` is true, one random change is then made to the history, such as
+/// altering a response.
 fn history(seed: u64, mutated: bool) -> History {
     let original = small_histories::generate(seed);
     if !mutated {
@@ -26,7 +28,8 @@ fn history(seed: u64, mutated: bool) -> History {
     small_histories::mutate(original, &mut Rng(!seed)).unwrap_or(copy)
 }
 
-/// Returns whether the history has a valid order, or an error if the search and brute force disagree.
+/// Checks the history with both the linearization search and the brute-force checker. If they agree, returns whether
+/// the history is linearizable. If they disagree, returns an error.
 fn compare_with_brute_force(history: &History, use_slices: bool) -> Result<bool, String> {
     let calls = calls::read(history).expect("the generator produces only known errors");
     let solved = if use_slices {

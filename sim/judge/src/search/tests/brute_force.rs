@@ -14,8 +14,11 @@ struct BruteForceCall<'h> {
     outcome: Option<&'h Outcome>,
 }
 
-/// Model state after a partial order of the calls. `issued` maps each token's login to two counts at the time of that
-/// login: the number of auth changes, and the number of times that auth was disabled.
+/// State of the model after the brute-force checker has executed some of the calls.
+///
+/// `issued` has one entry for each token, keyed by the call number of the login that issued it. The entry holds two
+/// counters as they were at that login: the number of auth changes, and the number of times that auth had been
+/// disabled.
 #[derive(Clone)]
 struct BruteForceState {
     model: ReferenceModel,
@@ -23,7 +26,7 @@ struct BruteForceState {
     disables: u64,
 }
 
-/// Returns whether any order explains every response.
+/// Returns whether the history is linearizable, by trying every possible order of its calls.
 pub(super) fn has_order(history: &History) -> bool {
     let mut calls: Vec<BruteForceCall<'_>> = Vec::new();
     for (event, at) in history.events.iter().enumerate() {
@@ -122,8 +125,11 @@ fn step(call: &BruteForceCall<'_>, state: &BruteForceState) -> Option<BruteForce
     }
 }
 
-/// Returns whether the error `actual` is acceptable although the model would not return it in `state`. A real member
-/// makes some auth checks at different times, and so on different states.
+/// Returns whether a correct member may return the error `actual`, even though the model would not return that error in
+/// `state`.
+///
+/// The model makes all auth checks of a call on one state. A real member makes some of these checks at different times,
+/// so each check can see a different state.
 fn is_excused(call: &BruteForceCall<'_>, actual: Refusal, state: &BruteForceState) -> bool {
     let issued = call.token.and_then(|login| state.issued.get(&login));
     let accounts = state.model.accounts();

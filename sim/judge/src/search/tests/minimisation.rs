@@ -8,7 +8,8 @@ use crate::record::{History, Outcome, What};
 use crate::search::workload::{WorkloadParams, generate};
 use std::collections::BTreeSet;
 
-/// Returns the history with only the responses of the calls in `kept`.
+/// Returns a copy of `history` in which only the calls in `kept` have a response. The return events of all other calls
+/// are removed.
 fn with_answers_of(history: &History, kept: &BTreeSet<u64>) -> History {
     let mut history = history.clone();
     history.events.retain(|event| match &event.what {
@@ -57,8 +58,8 @@ fn counterexample_has_no_valid_order_and_needs_every_call() {
     );
 }
 
-/// A search over the calls of one role does not track the caller's permissions. The explanation must therefore take the
-/// state that it shows from an order of all calls.
+/// The violation is found by a search over only the calls that concern one role. That search does not track the
+/// caller's permissions. The state that the explanation shows must therefore come from a search over all calls.
 #[test]
 fn explanation_of_wrong_role_get_response_shows_the_roles_permissions() {
     let mut explained = 0;
@@ -86,7 +87,8 @@ fn explanation_of_wrong_role_get_response_shows_the_roles_permissions() {
     assert!(explained >= 2, "{explained}");
 }
 
-/// Clears the permissions in the last response that lists any. Returns whether there was such a response.
+/// Finds the last response in `history` that lists permissions, and empties its list. Returns whether there was such a
+/// response.
 fn clear_last_permissions(history: &mut History) -> bool {
     for event in history.events.iter_mut().rev() {
         if let What::Return {
@@ -102,8 +104,9 @@ fn clear_last_permissions(history: &mut History) -> bool {
     false
 }
 
-/// To prove that no call wrote a value that a read returned, the counterexample needs the response of every call that
-/// tried to write it. This includes rejections that reveal nothing else about the state.
+/// In this history, a read returns a value that no call wrote. To prove that, the counterexample must include the
+/// response of every call that tried to write the value. This applies even to a rejection that reveals nothing else
+/// about the state, such as "no leader".
 #[test]
 fn counterexample_for_read_of_unwritten_value_includes_the_rejected_put() {
     let parse_history = |text: &str| -> History {

@@ -14,7 +14,8 @@ const BUDGET: Budget = Budget {
     states: 100_000,
 };
 
-/// Asserts that the search does not prune the order in which the fake cluster really executed the calls.
+/// Generates a history, and asserts that the search's pruning rules do not rule out the order in which the fake cluster
+/// really executed the calls.
 fn assert_actual_order_is_not_pruned(seed: u64, params: WorkloadParams) {
     let (history, order) = generate_with_order(seed, params);
     let calls = calls::read(&history).unwrap();
@@ -92,9 +93,12 @@ fn randomised_search_agrees_with_heuristic_search() {
     assert!(ordered >= 100 && impossible >= 20, "{ordered} {impossible}");
 }
 
-/// The search reaches a verdict on each seed only with a particular inference: from the responses that list roles, from
-/// deletions that must have happened, from grants that increment the auth revision, or from the revision order of one
-/// user's calls.
+/// The seeds are chosen so that the search runs out of steps unless its inference rules work. These rules draw
+/// conclusions from:
+/// - responses that list roles;
+/// - deletions that must have happened;
+/// - grants that increment the auth revision;
+/// - the order of the revisions in the calls of one user.
 #[test]
 fn search_reaches_verdict_on_large_histories_with_many_lost_responses() {
     for seed in [3, 10, 12] {

@@ -26,7 +26,7 @@ struct SmallHistoryGenerator {
     logins: Vec<u64>,
 }
 
-/// Generates a valid history.
+/// Generates a small random history that is linearizable.
 pub(super) fn generate(seed: u64) -> History {
     let mut generator = SmallHistoryGenerator {
         rng: Rng(seed),
@@ -68,7 +68,8 @@ pub(super) fn generate(seed: u64) -> History {
     }
 }
 
-/// Applies one random mutation to a history. Returns `None` if no call after the setup has a known outcome.
+/// Makes one random change to `history`, such as altering a response or making a call return earlier. The result may no
+/// longer be linearizable. The setup calls are never changed. Returns `None` if no other call has a known outcome.
 pub(super) fn mutate(mut history: History, rng: &mut Rng) -> Option<History> {
     let from = history.events.len() - usize::try_from(2 * CALLS).unwrap();
     let is_end = |event: &Event| matches!(&event.what, What::Return { outcome, .. } if !matches!(outcome, Outcome::Unknown { .. }));
@@ -125,7 +126,7 @@ fn swap_revisions(history: &mut History, one: usize, other: usize) {
     }
 }
 
-/// Moves a call's return to directly after its invocation.
+/// Moves the return event at index `at` of the history, so that it directly follows the invoke event of the same call.
 fn move_return_earlier(history: &mut History, at: usize) {
     let What::Return { call, .. } = history.events[at].what else {
         return;

@@ -12,16 +12,20 @@ pub(super) struct BugDetectionResult {
     /// Whether the bug caused a violation of one of the properties in `expected`.
     pub(super) found: bool,
     pub(super) property: Option<String>,
-    /// Ids of the checker properties, such as `P6`, that are expected to detect the bug. One of them is enough.
+    /// Ids of the checker properties, such as `P6`, that the bug is expected to violate. A violation of any one of them
+    /// counts as a detection.
     pub(super) expected: &'static [&'static str],
     pub(super) scenario: Option<String>,
     pub(super) seed: Option<u64>,
     pub(super) seeds_to_find: Option<usize>,
-    /// Number of runs executed. `runs_found` counts those that detected the bug.
+    /// Number of runs that were executed. The next field, `runs_found`, says how many of them detected the bug.
     pub(super) runs: usize,
     pub(super) runs_found: usize,
-    /// Median number of consecutive runs needed to detect the bug, taking each executed run in turn as the starting
-    /// point. `None` if at least half of the starting points are followed by no detection.
+    /// Median number of runs that it takes to detect the bug.
+    ///
+    /// The executed runs form a sequence. From each position in the sequence, the runs up to and including the next
+    /// detection are counted, and the median of these counts is taken. The value is `None` if at least half of the
+    /// positions have no such detection.
     pub(super) median_runs_to_find: Option<usize>,
     pub(super) seconds_to_find: Option<f64>,
     /// Number of calls in the minimised plan, or `None` if the plan was not minimised.
@@ -60,7 +64,7 @@ pub(super) fn is_detected_by_expected_property(bug: Bug, run: &FinishedRun) -> b
     run.found_bug() && property.is_some_and(|property| bug.properties().contains(&property))
 }
 
-/// Formats the row for text output.
+/// Formats the result for one planted bug as a row of the `bugs` command's text output.
 pub(super) fn format_row(line: &BugDetectionResult, args: &ValidatedArgs) -> String {
     let (Some(scenario), Some(seed), Some(seconds)) =
         (&line.scenario, line.seed, line.seconds_to_find)

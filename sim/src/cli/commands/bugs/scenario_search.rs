@@ -12,7 +12,8 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Instant;
 
-/// Runs every seed of the scenarios written for `bug`, without stopping at the first detection.
+/// Tries to detect `bug` with the scenarios that were written for it. It runs each scenario with all of its seeds, and
+/// continues after the first detection.
 pub(super) fn search(
     bug: Bug,
     scenarios: &[Scenario],
@@ -52,8 +53,8 @@ pub(super) fn search(
     }
 }
 
-/// Returns the scenarios written for `bug`, which list it in their `shows` field. Returns all scenarios if none lists
-/// it.
+/// Returns the scenarios that were written to detect `bug`. Such a scenario lists the bug in its `shows` field. If
+/// there is no such scenario, returns all scenarios.
 fn scenarios_for(bug: Bug, scenarios: &[Scenario]) -> Vec<&Scenario> {
     let shows = |scenario: &&Scenario| {
         scenario
@@ -70,7 +71,8 @@ fn scenarios_for(bug: Bug, scenarios: &[Scenario]) -> Vec<&Scenario> {
     }
 }
 
-/// Returns the number of runs up to and including the first one that detected the bug.
+/// Returns how many runs it took to detect a planted bug, including the run that detected it. `detected` says for each
+/// run, in order, whether it detected the bug. Returns `None` if no run did.
 fn runs_to_find(detected: &[bool]) -> Option<usize> {
     detected
         .iter()

@@ -11,7 +11,8 @@ const EXTENSIONS: [&str; 4] = ["jsonl", "edn", "log", "txt"];
 /// histories.
 const RESULTS_SUFFIX: &str = ".runs.jsonl";
 
-/// Returns the files in `paths`, with each directory replaced by the histories below it, sorted by name.
+/// Expands `paths` into a list of history files. A path to a file is kept as it is. A path to a directory is replaced
+/// by the history files below that directory, sorted by name.
 ///
 /// # Errors
 /// Returns an error if a directory cannot be read or contains no history.

@@ -19,8 +19,10 @@ use std::path::{Path, PathBuf};
 /// Number of leading bytes that are read to detect a history's format.
 const FORMAT_PREFIX_BYTES: u64 = 1 << 10;
 
-/// Checks the histories in `paths`, which are files and directories. For Jepsen histories, `object` selects the data
-/// model to check against, such as a register. If it is `None`, the model is inferred from the history's calls.
+/// Runs the `check` command on the histories in `paths`. Each path is a history file or a directory of such files.
+///
+/// `object` applies only to Jepsen histories. It selects the data model to check against, such as a register. If it is
+/// `None`, the model is inferred from the calls in the history.
 ///
 /// # Errors
 /// Returns an error if a directory contains no history, if stdout cannot be written, or if there is just one history
@@ -63,8 +65,8 @@ pub(crate) fn execute(
     Ok(worst)
 }
 
-/// Checks one history and returns its exit status and verdict. If it is the only history (`is_only_file`), the output has
-/// more detail and omits the file name.
+/// Checks one history file, and returns the exit status and the verdict for it. `is_only_file` says whether the command
+/// checks no other file. In that case the output has more detail and omits the file name.
 fn check_file(
     file: &Path,
     object: Option<Object>,

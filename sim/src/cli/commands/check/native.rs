@@ -32,8 +32,8 @@ struct HistoryVerdictLine<'c> {
     explanation: &'c [String],
 }
 
-/// Checks that the planted bug named in a history's `header` exists. If it does not, returns the name of the offending
-/// header field and an error message.
+/// Returns an error if a history's `header` names a planted bug that does not exist. The error consists of the name of
+/// the header field and a message. Returns `None` if the header names a known bug or no bug.
 fn unknown_bug(header: &Header) -> Option<(&'static str, String)> {
     let slug = header.bug.as_deref()?;
     Bug::named(slug)
@@ -41,7 +41,8 @@ fn unknown_bug(header: &Header) -> Option<(&'static str, String)> {
         .then(|| ("bug", no_such_bug(slug)))
 }
 
-/// Whether a file that starts with `bytes` is meant to be a Gatehouse history: it looks like JSON lines, or is empty.
+/// Whether a file appears to be a history in Gatehouse's own format, judging by its first bytes, `bytes`. This is true
+/// if the file starts like a JSON object, and also if it is empty.
 pub(super) fn matches_prefix(bytes: &[u8]) -> bool {
     // Some programs write a UTF-8 byte order mark.
     let bytes = bytes.strip_prefix(b"\xef\xbb\xbf").unwrap_or(bytes);

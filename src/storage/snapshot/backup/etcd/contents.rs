@@ -16,15 +16,15 @@ use std::collections::BTreeMap;
 /// The rows of one bucket, sorted by key.
 pub(super) type BucketContents = BTreeMap<Vec<u8>, Vec<u8>>;
 
-/// Name of Gatehouse's own bucket, which etcd ignores.
+/// Name of the extra bbolt bucket that Gatehouse adds to each backup. etcd ignores this bucket.
 pub(super) const GATEHOUSE_BUCKET: &str = "gatehouse";
 
-/// Key under which the backup format version is stored in Gatehouse's own bucket. The row lets a later Gatehouse
-/// version recognise the format of a backup.
+/// Key of the row that holds the backup's format version. The row is in an extra bbolt bucket that Gatehouse adds to
+/// each backup. It lets a later Gatehouse version recognise the format of the backup.
 pub(super) const FORMAT_ROW: &str = "format";
 
-/// Builds the buckets of an etcd database from `image`, and returns them by name. The `key` bucket, which holds the key
-/// versions, is not included.
+/// Converts the replicated state in `image` to the bbolt buckets of an etcd database. Returns a map from bucket name to
+/// contents. The map does not include the `key` bucket, which holds the key versions.
 pub(super) fn buckets(image: StateImage) -> BTreeMap<&'static str, BucketContents> {
     let mut members = BucketContents::new();
     let mut removed = BucketContents::new();

@@ -13,7 +13,7 @@ use crate::storage::tables::KV;
 use crc32c::crc32c_append;
 use std::io::{Read, Seek};
 
-/// Soft limit in bytes on the rows returned by one call of `rows`.
+/// Soft limit on the total size in bytes of one batch of rows that is read from an etcd snapshot.
 const ROWS_BYTES_SOFT_MAX: usize = 8 << 20;
 
 /// Reader for a backup file in etcd's snapshot format.
@@ -21,9 +21,10 @@ pub(in crate::storage::snapshot::backup) struct EtcdSnapshotFile<F> {
     database: BoltDatabase<F>,
     /// Whether the file ends with a checksum, which `open` has verified.
     has_checksum: bool,
-    /// The snapshot's contents except for the key versions. They are read on first use.
+    /// Everything in the etcd snapshot except the key versions, such as users, roles and leases. It is `None` until it
+    /// is first needed.
     metadata: Option<EtcdMetadata>,
-    /// Position in the `key` bucket after the key versions that have been returned so far.
+    /// Cursor into etcd's `key` bucket. It points just after the last key version that this reader has returned.
     versions: Option<BucketCursor>,
 }
 

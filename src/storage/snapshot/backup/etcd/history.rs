@@ -11,21 +11,25 @@ use std::collections::BTreeMap;
 use std::io::{Read, Seek};
 use xxhash_rust::xxh3::Xxh3;
 
-/// The revision range of an etcd snapshot, and the data needed to skip its compacted key versions.
+/// Summary of the key-value history in an etcd snapshot. It holds the newest revision and the compacted revision. It
+/// also identifies the key versions that etcd has compacted but not yet deleted, so that a restore can skip them.
 pub(super) struct KeyHistory {
-    /// Latest revision.
+    /// Latest key-value revision in the etcd snapshot.
     pub(super) newest: i64,
-    /// The compacted revision, which is the oldest readable one, or -1 if nothing was compacted.
+    /// Revision up to which etcd has compacted its history. It is the oldest revision that can still be read. The value
+    /// is -1 if etcd has never compacted.
     pub(super) compacted: i64,
-    /// Hash of all key versions, used to detect members that were restored from different files.
+    /// Hash of all key versions in the snapshot. The members of a restored cluster use it to detect that they were
+    /// restored from different snapshot files.
     pub(super) digest: u64,
-    /// For each key, the revision of its last version at or below the compacted revision.
+    /// Maps each key to the revision of its last change at or before the compacted revision.
     last: BTreeMap<Bytes, KvRevision>,
 }
 
 impl KeyHistory {
-    /// Scans the key versions in the bucket `versions`. `compacted` is the revision up to which etcd has compacted the
-    /// history, or has scheduled a compaction.
+    /// Scans all key versions in etcd's `key` bucket, which is at the location `versions`, and returns a summary of
+    /// them. `compacted` is the revision of etcd's latest compaction, even if that compaction was only scheduled and
+    /// has not finished.
     ///
     /// # Errors
     /// Returns [`BackupError::Damaged`] if a version is unreadable or missing.
@@ -72,8 +76,12 @@ impl KeyHistory {
         })
     }
 
-    /// Returns whether the version of `key` at the revision in `version_key` should be restored. All changes made in
-    /// the compacted revision itself are kept, because a watch that starts at that revision needs them.
+    /// Returns whether a version of `key` should be restored from the etcd snapshot. `version_key` holds the revision
+    /// of that version.
+    ///
+    /// Every version at or after the compacted revision is kept. This includes the compacted revision itself, because a
+    /// watch that starts there needs its changes. An older version is kept only if it was still the key's current value
+    /// at the compacted revision.
     pub(super) fn keeps(&self, version_key: EtcdVersionKey, key: &Bytes) -> bool {
         let is_last = || self.last.get(key) == Some(&version_key.at);
         version_key.at.main >= self.compacted || (!version_key.tombstone && is_last())

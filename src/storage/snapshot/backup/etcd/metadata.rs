@@ -21,32 +21,37 @@ use prost::Message;
 use std::collections::BTreeMap;
 use std::io::{Read, Seek};
 
-/// Name of the bucket that holds the key versions.
+/// Name of the bbolt bucket in which etcd stores every version of every key.
 pub(super) const KEY_BUCKET: &str = "key";
 
-/// Buckets that describe the old cluster's membership. They are ignored, because the new cluster has its own members.
+/// Names of the etcd buckets that list the members of the cluster from which the snapshot was taken. A restore ignores
+/// these buckets, because the restored cluster has its own members.
 const IGNORED_BUCKETS: [&str; 2] = ["members", "members_removed"];
 
 /// Major and minor version of the newest etcd release whose snapshots are supported.
 const NEWEST_ETCD_VERSION: [u32; 2] = [3, 6];
 
-/// The contents of an etcd snapshot, except for the key versions themselves.
+/// The contents of an etcd snapshot other than its key versions. This includes the users, roles and leases.
 pub(super) struct EtcdMetadata {
-    /// Rows for the state machine's metadata and for the users, roles and leases, converted to the store's format.
+    /// The snapshot's users, roles and leases, converted to rows of Gatehouse's store. One more row holds the state
+    /// machine's metadata, such as the applied index.
     pub(super) rows: Vec<EncodedSnapshotRow>,
-    /// The bucket that holds the key versions.
+    /// Location of etcd's `key` bucket in the snapshot file. That bucket holds the key versions.
     pub(super) versions: BucketLocation,
-    /// The snapshot's revision range, which determines the key versions that are restored.
+    /// Summary of the snapshot's revisions, including how far etcd has compacted them. It determines which key versions
+    /// are restored.
     pub(super) history: KeyHistory,
-    /// Warnings about data that is not restored, one sentence each.
+    /// Warnings for the operator about data in the snapshot that is not restored. Each warning is one sentence.
     pub(super) remarks: Vec<String>,
 }
 
 impl EtcdMetadata {
-    /// Reads and converts all buckets of `database` except the `key` bucket, and scans the key versions in that one.
+    /// Reads an etcd snapshot's buckets, and converts their contents to Gatehouse's format. The `key` bucket, which
+    /// holds the key versions, is not converted here. It is only scanned to build a `KeyHistory`.
     ///
     /// # Errors
-    /// Returns [`BackupError::Etcd`] for a snapshot of a newer etcd, and [`BackupError::Damaged`] for invalid contents.
+    /// Returns [`BackupError::Etcd`] if the snapshot was written by an etcd release that is too new. Returns
+    /// [`BackupError::Damaged`] if its contents are invalid.
     pub(super) fn read<F: Read + Seek>(
         database: &mut BoltDatabase<F>,
     ) -> Result<EtcdMetadata, BackupError> {
@@ -214,8 +219,8 @@ fn lease_row(
     })
 }
 
-/// Formats the warning that an alarm in the snapshot is not restored. `row` is the key of the alarm's row, because etcd
-/// encodes the whole alarm in the key.
+/// Returns a warning which says that an alarm in the etcd snapshot is not restored. `row` is the key of a row in etcd's
+/// `alarm` bucket. The row's value is not needed, because etcd encodes the whole alarm in the key.
 fn alarm_warning(row: Bytes) -> String {
     let alarm = etcdserverpb::AlarmMember::decode(row).unwrap_or_default();
     let kind = alarm.alarm().as_str_name();

@@ -6,8 +6,8 @@ use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::io::{Read, Seek};
 
-/// Maximum accepted value of a counter or revision. No cluster reaches it, and it leaves room to keep counting without
-/// overflow.
+/// Largest counter or revision that is accepted from an etcd snapshot. No real cluster reaches this value. It is also
+/// far enough below `i64::MAX` that the restored cluster can keep counting without overflow.
 pub(super) const NUMBER_MAX: i64 = 1 << 62;
 
 /// The rows of a small bbolt bucket, loaded into memory.
@@ -38,7 +38,8 @@ impl LoadedBucket {
         self.0.get(name.as_bytes())
     }
 
-    /// Returns the big-endian number at the start of the value of `name`, or `None` if there is no such row.
+    /// Reads the row whose key is `name`, and returns the big-endian number in the first 8 bytes of its value. Returns
+    /// `None` if there is no such row.
     pub(super) fn number(&self, name: &str) -> Result<Option<i64>, BackupError> {
         let Some(value) = self.get(name) else {
             return Ok(None);
@@ -52,8 +53,8 @@ impl LoadedBucket {
         }
     }
 
-    /// Returns the number stored under `name`, for a counter that starts at 1. Returns 1 if the row is missing or holds
-    /// 0.
+    /// Returns the number stored under `name`, but at least 1. A missing row or a stored 0 gives 1. Use this for
+    /// counters that start at 1, such as the raft term.
     pub(super) fn positive_number(&self, name: &str) -> Result<u64, BackupError> {
         let number = self.number(name)?.unwrap_or(1);
         Ok(number.unsigned_abs().max(1))

@@ -19,7 +19,7 @@ use sha2::{Digest as _, Sha256};
 use std::collections::BTreeMap;
 use std::io;
 
-/// Page size in bytes, the same as bbolt uses on most machines.
+/// Size of a page in the generated bbolt file, in bytes. bbolt itself uses this size on most machines.
 const PAGE_BYTES: u64 = 4096;
 
 /// Soft limit on the total size in bytes of the rows that are read at a time. It is small in the simulation build, so
@@ -40,14 +40,17 @@ pub struct BackupStream {
 /// The data from which a backup is generated.
 struct BackupSource {
     snapshot: StoreSnapshot,
-    /// Contents of all buckets except the `key` bucket, whose key versions are streamed from `snapshot`.
+    /// Contents of all bbolt buckets of the backup except the `key` bucket. The `key` bucket is not held in memory,
+    /// because its rows are read from `snapshot` while the backup is sent.
     other_buckets: BTreeMap<&'static str, BucketContents>,
 }
 
 impl BackupStream {
-    /// Prepares a backup of `snapshot`. This scans all rows once to compute the page layout. The layout is needed in
-    /// advance, because bbolt's meta pages at the start of the file point to the root page, and because the client is
-    /// told the total size first.
+    /// Prepares to stream `snapshot` as a backup in bbolt format.
+    ///
+    /// This function scans all rows once to compute the layout of the bbolt pages. The layout must be known before the
+    /// first byte is sent, for two reasons. The file starts with meta pages that hold the number of the root page. The
+    /// client also receives the total size first.
     ///
     /// # Errors
     /// Returns an error if the store cannot be read. The member then stops.
@@ -83,7 +86,7 @@ impl BackupStream {
         self.left
     }
 
-    /// Returns the next chunk of about 1 MiB, or `None` at the end. Blocks on disk I/O.
+    /// Returns the next chunk of the backup, about 1 MiB in size, or `None` at the end. Blocks on disk I/O.
     ///
     /// # Errors
     /// Returns an error if the store cannot be read. The member then stops.
@@ -108,14 +111,16 @@ impl BackupStream {
     }
 }
 
-/// Generates the bbolt pages of a backup, a few per call. A backup is generated twice: first only to count its pages,
-/// then to send them. The writer is deterministic, so the page layout is the same both times.
+/// Generates the bbolt pages of a backup, a few pages at a time.
+///
+/// Each backup is generated twice. The first pass only counts the pages, and the second pass sends them to the client.
+/// The writer is deterministic, so both passes produce the same page layout.
 struct BackupWriter {
     pages: PageWriter,
     versions: TreeBuilder,
     cursor: SnapshotCursor,
-    /// Whether the pages are only counted and not sent. Only the sizes of the values are needed then, not their
-    /// contents.
+    /// Whether this writer only counts the pages of the backup instead of sending them. Counting needs only the size of
+    /// each value, so large values are not read.
     count_only: bool,
 }
 
@@ -131,8 +136,8 @@ impl Default for BackupWriter {
 }
 
 impl BackupWriter {
-    /// Writes the next batch of rows to pages. Returns `None` while rows remain, and at the end the number of the
-    /// database's root page, which lists the buckets.
+    /// Converts the next batch of rows to bbolt pages. Returns `None` if more rows remain. After the last batch,
+    /// returns the page number of the database's root page, which lists the buckets.
     fn next(&mut self, source: &BackupSource) -> io::Result<Option<u64>> {
         let read = match self.count_only {
             true => source
@@ -178,7 +183,8 @@ fn to_etcd_row(key: &[u8], stored: &[u8]) -> Result<(Vec<u8>, Vec<u8>), StorageE
     Ok(encode_row(KvRevision { main, sub }, version))
 }
 
-/// Reports `failure` so that the member stops before it serves corrupt data, and converts it to an I/O error.
+/// Reports the read error `failure` to the member, which then stops so that it cannot serve corrupt data. Returns the
+/// same failure as an I/O error.
 fn report_failure(snapshot: &StoreSnapshot, failure: StorageError) -> io::Error {
     let error = io::Error::other(failure.to_string());
     snapshot.health.report(failure);

@@ -11,14 +11,16 @@ use prost::Message as _;
 
 /// A decoded row of etcd's `key` bucket.
 pub(super) enum KeyBucketRow {
-    /// A version of a key.
+    /// One version of a key. The fields are the row's decoded key, which holds the revision, and the row's decoded
+    /// value.
     Version(EtcdVersionKey, KvRecord),
-    /// A marker that the revisions up to this one were skipped by `etcdutl snapshot restore --bump-revision`.
+    /// A marker row that `etcdutl snapshot restore --bump-revision` writes when it advances the revision. The field is
+    /// the new revision. The revisions that were skipped have no rows.
     RevisionBump(i64),
 }
 
 impl KeyBucketRow {
-    /// Decodes a row of the `key` bucket.
+    /// Decodes a row of the `key` bucket, in which etcd stores every version of every key.
     ///
     /// # Errors
     /// Returns [`BackupError::Damaged`] for a row that etcd would never write.
@@ -64,16 +66,17 @@ pub(super) fn encode_revision(KvRevision { main, sub }: KvRevision) -> Vec<u8> {
     [&main.to_be_bytes()[..], b"_", &sub.to_be_bytes()].concat()
 }
 
-/// The decoded key of a row in etcd's `key` bucket: a revision and a tombstone flag.
+/// The decoded key of a row in etcd's `key` bucket. It consists of a revision, and of a flag that is set if the row
+/// records a deletion.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct EtcdVersionKey {
     pub(super) at: KvRevision,
-    /// Whether the row records the deletion of the key.
+    /// Whether this row of etcd's `key` bucket records that a client's key was deleted.
     pub(super) tombstone: bool,
 }
 
 impl EtcdVersionKey {
-    /// Parses a row key. Returns `None` for a key that etcd would never write.
+    /// Parses the key of a row in etcd's `key` bucket. Returns `None` for a row key that etcd would never write.
     fn parse(key: &[u8]) -> Option<EtcdVersionKey> {
         let (main, rest) = key.split_first_chunk()?;
         let (sub, suffix) = rest.strip_prefix(b"_")?.split_first_chunk()?;
@@ -86,8 +89,8 @@ impl EtcdVersionKey {
         })
     }
 
-    /// Decodes the row's value into a key version. Returns `None` if the value is invalid or inconsistent with the
-    /// revision in `self`.
+    /// Decodes `row`, the value that etcd's `key` bucket stores under this row key. Returns `None` if the value is
+    /// invalid, or if its revisions do not agree with the revision in `self`.
     fn decode_version(self, row: Bytes) -> Option<KvRecord> {
         let row = mvccpb::KeyValue::decode(row).ok()?;
         if self.tombstone {

@@ -9,14 +9,14 @@ use crate::plan::{ClientSpec, ClusterSpec, DelayWindow, MemberSelector, RandomRa
 use crate::rng::Rng;
 use gatehouse_judge::record::Op;
 
-/// Fraction of the seeds whose plans have a burst of concurrent calls to one member.
+/// Probability that a generated plan gets clients that send a burst of concurrent calls to one member.
 const SEED_SHARE: f64 = 0.15;
 
 /// Longest pause between a client's calls, in milliseconds. It is a few times the duration of a call.
 const PAUSE_MS_MAX: u64 = 20;
 
-/// For some seeds, adds clients that repeatedly call one member at the same time. They go at the end of the list, so
-/// that the other clients keep their numbers.
+/// In a random share of the plans, adds several clients that send bursts of calls to the same member at the same time.
+/// The new clients go at the end of `clients`, because a client's position in the list determines its random choices.
 pub(in crate::fuzz) fn add_broad(
     clients: &mut Vec<ClientSpec>,
     windows: &mut Vec<DelayWindow>,

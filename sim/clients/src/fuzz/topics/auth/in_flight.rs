@@ -9,18 +9,21 @@ use crate::plan::{ClientSpec, ClusterSpec, DelayWindow, MemberSelector, PlanStep
 use crate::rng::Rng;
 use gatehouse_judge::record::Op;
 
-/// Fraction of the seeds whose plans race an auth change with calls in flight.
+/// Probability that a generated plan gets the race of this module, in which an admin revokes a user's access while that
+/// user's calls are in flight.
 const SEED_SHARE: f64 = 0.05;
 
 /// Name of the point in the server at which the calls are delayed: after the member has looked up their token, and
 /// before it proposes them.
 const DELAY_WINDOW: &str = "token-resolved-to-proposed";
 
-/// Label of a delayed step. `root` makes its auth change once the step with this label has been sent.
+/// Label of a step whose call the member delays. The `root` client waits until this step has been sent, and then
+/// revokes the caller's access.
 const SENT_LABEL: &str = "in-flight";
 
-/// For some seeds, adds clients whose calls a member delays before proposing them, and a `root` client that revokes
-/// their access during the delay.
+/// In a random share of the plans, adds a race between calls and a revocation of access. One member delays the calls of
+/// some clients before it proposes them. During the delay, another client, logged in as `root`, revokes the access of
+/// those clients.
 pub(in crate::fuzz) fn add_broad(
     clients: &mut Vec<ClientSpec>,
     windows: &mut Vec<DelayWindow>,
@@ -56,11 +59,12 @@ pub(in crate::fuzz) fn add_broad(
     clients.push(new_client("reviser", MemberSelector::One(other), changes));
 }
 
-/// A client whose calls are delayed: its name, the number of instances to run, and its steps.
+/// A client whose calls the member will delay. The fields are the client's name, the number of copies of the client to
+/// run, and the client's steps.
 type DelayedClient = (&'static str, Option<u64>, Vec<PlanStep>);
 
-/// Returns many clients that write as `alice` almost without pause. One more client makes a single write with the label
-/// `SENT_LABEL`, which signals that the writes have begun.
+/// Returns many clients that write as the user `alice` almost without pause. Also returns one client that makes a
+/// single write. That write has the label `SENT_LABEL`, so that the admin client can wait until the writes have begun.
 fn writers(rng: &mut Rng) -> Vec<DelayedClient> {
     let put = plain_put("a", "in-flight");
     let writes = repeated(put.clone(), rng.between(4, 8), 5);
@@ -85,7 +89,7 @@ fn revocation() -> Vec<PlanStep> {
     ]
 }
 
-/// Returns an admin client that creates a role.
+/// Returns a client that logs in as the admin user `boss` and creates a role.
 fn admin() -> DelayedClient {
     let role = "of-nobody".into();
     let mut add = after(0, 300, Op::RoleAdd { role });
@@ -93,7 +97,7 @@ fn admin() -> DelayedClient {
     ("deputy", None, vec![login_step("boss"), add])
 }
 
-/// Returns steps that delete the admin `boss` and create a new user with the same name.
+/// Returns steps that delete the admin user `boss` and then create a new user with the same name.
 fn recreate_admin() -> Vec<PlanStep> {
     let user = "boss";
     vec![
@@ -104,7 +108,7 @@ fn recreate_admin() -> Vec<PlanStep> {
     ]
 }
 
-/// Returns a step that sends `op` shortly after the step with the label `SENT_LABEL` has been sent.
+/// Returns a step that waits until the step labelled `SENT_LABEL` has been sent, pauses briefly, and then sends `op`.
 fn step_after_send(op: Op) -> PlanStep {
     let mut step = after(0, 40, op);
     step.when.wait_for_start = Some(SENT_LABEL.to_owned());

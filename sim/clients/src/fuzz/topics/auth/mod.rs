@@ -15,7 +15,8 @@ use crate::fuzz::focused_builder::FocusedPlanBuilder;
 use crate::rng::Rng;
 use gatehouse_judge::record::Op;
 
-/// Adds changes to users and roles, made by admins and attempted by users without permission.
+/// Adds clients that change users and roles. Some of the clients are admins. The others lack the permission, and
+/// attempt such changes anyway.
 pub(in crate::fuzz) fn add_focused(builder: &mut FocusedPlanBuilder, rng: &mut Rng) {
     if rng.chance(0.5) {
         builder.add_setup_step(Op::RoleAdd {

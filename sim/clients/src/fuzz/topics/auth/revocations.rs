@@ -11,19 +11,21 @@ use crate::plan::{ClientSpec, DelayWindow, PlanStep, RandomRange};
 use crate::rng::Rng;
 use gatehouse_judge::record::Op;
 
-/// Fraction of the seeds whose plans race a call with the revocation of the caller's access.
+/// Probability that a generated plan gets the race of this module, in which an admin revokes a user's access during
+/// that user's call.
 const SEED_SHARE: f64 = 0.2;
 
 /// Keys that alice may read and write from the start.
 const KEYS: [&str; 3] = ["a", "a1", "b"];
 
-/// Names of the points in the server at which a call can be delayed, so that the revocation of the caller's access
-/// overtakes it.
+/// Names of the points in the server's code at which the simulator delays a call. During the delay, an admin can revoke
+/// the caller's access before the call completes.
 const DELAY_WINDOWS: [&str; 2] = ["password-checked-to-proposed", "check-to-read"];
-/// Possible upper bounds on the delay that is injected at the points in `DELAY_WINDOWS`, in milliseconds.
+/// Upper bounds on the delay that is injected at the points in `DELAY_WINDOWS`, in milliseconds. Each plan picks one of
+/// these bounds at random.
 const DELAY_MS_MAX: [u64; 3] = [30, 150, 400];
 
-/// The call that alice has in flight when her access is revoked.
+/// The kind of call that the user `alice` has in flight when an admin revokes that user's access.
 #[derive(Clone, Copy)]
 enum RacingCall {
     Login,
@@ -31,8 +33,9 @@ enum RacingCall {
     SerializableTxn,
 }
 
-/// For some seeds, adds a client for `alice` and an admin client that revokes her access. They go at the end of the
-/// list, so that the other clients keep their numbers.
+/// In a random share of the plans, adds a client for the user `alice`, and an admin client that revokes that user's
+/// access. The new clients go at the end of `clients`, because a client's position in the list determines its random
+/// choices.
 pub(in crate::fuzz) fn add_broad(
     clients: &mut Vec<ClientSpec>,
     windows: &mut Vec<DelayWindow>,
@@ -66,8 +69,9 @@ pub(in crate::fuzz) fn add_broad(
     }
 }
 
-/// Adds the steps of one race: a call by `alice` to `racer`, and the admin's revocation of her access to `rival`. The
-/// last steps restore her role and password.
+/// Adds the steps for one race between a call and a revocation of access. The call of the user `alice` is appended to
+/// the step list `racer`. The admin's revocation of that user's access is appended to the step list `rival`. Further
+/// steps then restore the user's role or password.
 fn race(
     kind: RacingCall,
     round: u64,

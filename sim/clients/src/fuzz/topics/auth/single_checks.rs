@@ -12,25 +12,28 @@ use crate::plan::{ClientSpec, PlanStep};
 use crate::rng::Rng;
 use gatehouse_judge::record::{Compare, GrantKind, Op, Operand};
 
-/// Fraction of the seeds whose plans have a client whose calls depend on exactly one auth check.
+/// Probability that a generated plan gets a client whose calls are allowed or denied by exactly one auth check.
 const SEED_SHARE: f64 = 0.25;
 
 /// Longest pause between the client's calls, in milliseconds.
 const PAUSE_MS_MAX: u64 = 600;
 
-/// The one auth check that decides whether the generated client's calls are allowed.
+/// The auth check that a generated client tests. The client's calls are built so that this check alone decides whether
+/// they are allowed.
 #[derive(Clone, Copy)]
 enum DecidingCheck {
-    /// The permission check of a comparison in a nested transaction.
+    /// The permission check for a comparison inside a nested transaction.
     InnerComparison,
-    /// The permission on a single key that is also the exclusive end of a granted range.
+    /// The check of a permission on one single key. The user also has a permission on a range that ends at this key,
+    /// and so excludes the key.
     LastKey,
-    /// The rule that `root` cannot be deleted or lose its role while auth is enabled.
+    /// The check that prevents the user `root` from being deleted, or from losing the role `root`, while auth is
+    /// enabled.
     Root,
 }
 
-/// For some seeds, adds a client whose calls depend on exactly one auth check, and the set-up steps that the client
-/// needs.
+/// In a random share of the plans, adds a client whose calls are allowed or denied by exactly one auth check. Also adds
+/// the set-up steps that the client needs.
 pub(in crate::fuzz) fn add_broad(
     setup: &mut Vec<PlanStep>,
     clients: &mut Vec<ClientSpec>,
@@ -62,7 +65,8 @@ pub(in crate::fuzz) fn add_broad(
     clients.push(new_client("insister", ANY_MEMBER, steps));
 }
 
-/// Returns a nested transaction that reads `a`, which alice may read, and compares a key that she usually may not read.
+/// Returns a transaction that contains a nested transaction. The nested transaction reads the key `a`, which the user
+/// `alice` may read. Its comparison is on another key, which that user usually may not read.
 fn inner_comparison(rng: &mut Rng) -> Op {
     let compare = Compare {
         key: rng.one_of(&["c", "d"]).into(),
@@ -75,7 +79,8 @@ fn inner_comparison(rng: &mut Rng) -> Op {
     }])
 }
 
-/// Grants alice's role read access to the key `c`. The role already has the range from `a` up to, but excluding, `c`.
+/// Returns the operation that grants the role of the user `alice` read access to the single key `c`. The role already
+/// has access to the range from `a` to `c`, which excludes `c` itself.
 fn grant_last_key() -> Op {
     grant_permission(ALICES_ROLE, GrantKind::Read, "c", "")
 }

@@ -13,7 +13,7 @@ use crate::rng::Rng;
 use gatehouse_judge::record::V2Ask;
 use gatehouse_judge::text::Text;
 
-/// The key that the v2 requests in every race read, write or watch.
+/// The key that the racing v2 requests read, write or watch. All races use this one key.
 const KEY: &str = "/a";
 
 /// The kind of race between a v2 request and a change of permissions.
@@ -21,17 +21,19 @@ const KEY: &str = "/a";
 enum V2Race {
     /// The user's permission is revoked, and the user then sends a request to a member that is cut off from its peers.
     LaggingMember,
-    /// While a member verifies the user's password, the user loses a role, and that role then gains the permission. At
-    /// no time does the user have the permission.
+    /// Tests that a member reads a user's roles and the roles' permissions from one consistent state. While the member
+    /// verifies the user's password, an admin takes a role from the user and then grants a permission to that role. The
+    /// user never has the permission, so the user's request must be denied.
     TornPermissionRead,
-    /// One permission is revoked from a role while another is concurrently granted to it.
+    /// Tests that a revocation is not lost. One admin revokes a permission from a role, while another admin
+    /// concurrently grants a different permission to the same role.
     LostRevocation,
     /// The permission is revoked while the user has a watch open.
     OpenWatch,
 }
 
-/// Adds a race between a v2 request and a permission change to a plan. Holds the parts of the plan that the race
-/// extends.
+/// Builder that adds one race to a test plan: a request of etcd's v2 API races with a change of permissions. The
+/// builder borrows the parts of the plan that it extends.
 pub(in crate::fuzz) struct V2RaceBuilder<'p> {
     pub(in crate::fuzz) setup: &'p mut Vec<PlanStep>,
     pub(in crate::fuzz) clients: &'p mut Vec<ClientSpec>,
@@ -44,7 +46,7 @@ pub(in crate::fuzz) struct V2RaceBuilder<'p> {
 }
 
 impl V2RaceBuilder<'_> {
-    /// Adds one random race, with its own users, roles and clients.
+    /// Adds one randomly chosen race to the plan, together with the users, roles and clients that the race needs.
     pub(in crate::fuzz) fn add_race(mut self, value_counter: &mut u64, rng: &mut Rng) {
         let role = |role: &str, patterns: Vec<Text>| {
             anonymous_step(V2Ask::Role {
@@ -198,7 +200,7 @@ impl V2RaceBuilder<'_> {
         self.clients.push(new_client(name, member, steps));
     }
 
-    /// Cuts a follower off from its peers as soon as the step with this label is sent.
+    /// Adds a fault that cuts a follower off from its peers as soon as the step labelled `label` is sent.
     fn cut_off(&mut self, label: &str, rng: &mut Rng) {
         if self.members == 1 {
             return;
@@ -219,8 +221,8 @@ impl V2RaceBuilder<'_> {
         });
     }
 
-    /// Injects a delay on member 1 at the point in the server called `name`. Removes any delay at that point from the
-    /// other members.
+    /// Makes member 1 pause whenever it reaches the point in the server's code that is called `name`. This replaces any
+    /// delay that the plan already has at that point, so no other member pauses there.
     fn add_delay_window(&mut self, name: &str) {
         set_delay(
             self.windows,

@@ -13,16 +13,18 @@ const PATTERNS: [&str; 4] = ["/a", "/a*", "/b", "/*"];
 const ROLES: [&str; 2] = ["reader", "writer"];
 const USERS: [&str; 2] = ["alice", "bob"];
 
-/// Label of the step that enables auth, in plans that start with auth disabled.
+/// Label of the client step that enables auth. Only plans that start with auth disabled have such a step.
 pub(super) const ENABLE_AUTH_LABEL: &str = "switching";
-/// Label of the step that deletes the `guest` role. That step follows the one that enables auth.
+/// Label of the client step that deletes the v2 API's `guest` role. The client runs this step directly after the step
+/// that enables auth.
 pub(super) const GUEST_DELETED_LABEL: &str = "guarded";
 
-/// Choices for the longest pause between two steps, in milliseconds.
+/// Upper bounds on the pause between two steps of a client, in milliseconds. Each client picks one of these bounds at
+/// random.
 const PAUSES_MS: [u64; 3] = [20, 150, 800];
 
-/// Generates the v2 workload. Returns the set-up steps, the clients, and whether auth is enabled from the start.
-/// `value_counter` makes each written value unique.
+/// Generates the workload for etcd's v2 API. Returns the set-up steps, the clients, and a flag that is `true` if the
+/// set-up enables auth. `value_counter` is incremented for each put, so that every written value is unique.
 pub(in crate::fuzz) fn workload(
     value_counter: &mut u64,
     rng: &mut Rng,

@@ -11,7 +11,8 @@ use crate::record::{Applied, History, Outcome, What};
 use crate::verdict::VerdictKind;
 use std::collections::BTreeSet;
 
-/// Asserts that the verdict on the mutated history is not `Ok`.
+/// Asserts that the checker does not accept `history`, which the test has corrupted. `mutation` and `seed` appear in
+/// the failure message.
 #[track_caller]
 pub(in crate::checker::tests) fn assert_rejected(history: &History, mutation: &str, seed: u64) {
     let verdict = verdict_of(history);

@@ -21,7 +21,7 @@ pub(super) const RULES: TokenRules = TokenRules {
     drift_ppm: 0,
 };
 
-/// Generates the correct history for a seed.
+/// Generates a random history of a cluster that behaves correctly. The same seed always gives the same history.
 pub(super) fn generate(seed: u64) -> History {
     generate_with(seed, &GeneratorOptions::with_faults(RULES)).0
 }

@@ -6,7 +6,8 @@ use crate::record::{Op, Retention, What};
 
 const COMPACTED: &str = "mvcc: required revision has been compacted";
 
-/// Returns a history builder for a cluster that has a leader and the given retention for automatic compaction.
+/// Returns a history builder for a cluster that has elected a leader. `retention` configures the cluster's automatic
+/// compaction, and `None` disables it.
 fn script(retention: Option<Retention>) -> HistoryScript {
     let mut script = HistoryScript::new();
     script.retention = retention;
@@ -18,7 +19,8 @@ fn script(retention: Option<Retention>) -> HistoryScript {
     script
 }
 
-/// Writes revision 2 and, a second later, revision 3. Returns the two call numbers.
+/// Records two puts, one second apart. They create the key-value revisions 2 and 3. Returns the call numbers of the two
+/// puts.
 fn write_two(script: &mut HistoryScript) -> [u64; 2] {
     let first = script.execute("a", 1, None, put("/k", "1"));
     script.wait_ms(1_000);

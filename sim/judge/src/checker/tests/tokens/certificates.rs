@@ -6,11 +6,12 @@ use super::{assert_passes, assert_violates};
 use crate::model::Refusal;
 use crate::record::{Op, Reply, What};
 
-/// Number that identifies alice's client certificate in the test history, as a login's call number identifies a token.
+/// Id of alice's client certificate in the test history. A token is identified by the call number of its login. A
+/// certificate has no login, so the test gives it this number instead.
 const CERTIFICATE: u64 = 1_000_000;
 
-/// Builds a cluster with auth enabled and a client whose certificate has the CN alice. Returns the history builder and
-/// the call number of root's login.
+/// Builds a cluster that has auth enabled. One client has a certificate whose common name (CN) is alice. Returns the
+/// history builder and the call number of root's login.
 fn script_with_certificate() -> (HistoryScript, u64) {
     let (mut script, root) = HistoryScript::with_auth();
     script.push(What::Certified {
@@ -23,8 +24,8 @@ fn script_with_certificate() -> (HistoryScript, u64) {
     (script, root)
 }
 
-/// Records a call from the client that has alice's certificate, with the result `decided`. The call's log entry carries
-/// the user alice if `is_named` is set, and no user otherwise.
+/// Records a call from the client that holds alice's certificate, and returns the call number. `decided` is the result
+/// of the call. If `is_named` is true, the call's log entry names alice as its user. Otherwise the entry names no user.
 fn call(script: &mut HistoryScript, op: Op, decided: Result<(), Refusal>, is_named: bool) -> u64 {
     let call = script.invoke("service", 1, None, op);
     let request = script.propose(call);

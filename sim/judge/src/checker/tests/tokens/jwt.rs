@@ -10,7 +10,8 @@ use crate::record::{Op, Outcome, Signed, SignedRules, What};
 const TTL_MS: i64 = 10_000;
 
 impl HistoryScript {
-    /// Performs a login that issues a JWT which claims auth revision `revision` and is valid for `lives_ms`.
+    /// Records a login that issues a JWT, and returns the login's call number. The JWT claims the auth revision
+    /// `revision`, and is valid for `lives_ms` milliseconds.
     fn log_in_with_jwt(
         &mut self,
         member: u64,
@@ -23,8 +24,8 @@ impl HistoryScript {
         call
     }
 
-    /// Records a JWT that was signed outside the cluster and not issued by a login. The signer first calls AuthStatus.
-    /// Returns the number of that call, which identifies the JWT in the history.
+    /// Records a JWT that a signer outside the cluster created, without a login. The signer first sends an AuthStatus
+    /// call. The function returns the number of this call, because the history identifies the JWT by that number.
     fn sign_externally(&mut self, user: &str, revision: u64, lives_ms: i64) -> u64 {
         let call = self.read_at("issuer", 1, None, Op::AuthStatus {}, self.index());
         self.sign(call, user, revision, lives_ms);
@@ -38,8 +39,10 @@ impl HistoryScript {
         call
     }
 
-    /// Converts the error of a rejected log entry to the error that the client receives. If the member ignored the
-    /// caller's token, the client gets an invalid-token error.
+    /// Returns the error that the client receives when the log entry of `call` is rejected with `refusal`.
+    ///
+    /// Usually this is `refusal` itself. If the member ignored the call's token and so rejected the caller as
+    /// anonymous, the client receives an invalid-token error instead.
     pub(in crate::checker::tests) fn client_error(&self, call: u64, refusal: Refusal) -> Refusal {
         let has_token = |what: &What| matches!(what, What::Invoke { call: number, token: Some(_), .. } if *number == call);
         match refusal {
@@ -62,8 +65,10 @@ impl HistoryScript {
     }
 }
 
-/// Builds a cluster that has auth enabled and uses JWTs, in which member 3 can verify JWTs but not sign them. Returns
-/// the history builder and the call numbers of root's and alice's logins.
+/// Builds a cluster that has auth enabled and issues JWTs. Member 3 can verify JWTs but cannot sign them. Root and
+/// alice have logged in.
+///
+/// Returns the history builder, the call number of root's login, and the call number of alice's login.
 fn logged_in() -> (HistoryScript, u64, u64) {
     let mut script = HistoryScript::new();
     script.signed = Some(SignedRules {
@@ -178,7 +183,8 @@ fn jwt_must_have_the_configured_ttl_on_the_signers_clock() {
     assert_passes(&script.history());
 }
 
-/// Sets the member's wall clock ahead by `ahead_ms` from now on.
+/// Makes the wall clock of `member` run `ahead_ms` milliseconds ahead of the simulated time, from this point of the
+/// history on.
 fn set_clock(script: &mut HistoryScript, member: u64, ahead_ms: i64) {
     script.push(What::Clock {
         member,
