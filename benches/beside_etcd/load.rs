@@ -25,7 +25,7 @@ const VALUE_BYTES: usize = 256;
 
 /// The type of call to measure.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum MeasuredCall {
+pub(crate) enum BenchmarkedCallKind {
     /// A put of an existing or new key.
     Put,
     /// A get that sees every write acknowledged before it.
@@ -36,28 +36,28 @@ pub(crate) enum MeasuredCall {
     JsonPut,
 }
 
-impl MeasuredCall {
-    pub(crate) const ALL: [MeasuredCall; 4] = [
-        MeasuredCall::Put,
-        MeasuredCall::LinearizableGet,
-        MeasuredCall::SerializableGet,
-        MeasuredCall::JsonPut,
+impl BenchmarkedCallKind {
+    pub(crate) const ALL: [BenchmarkedCallKind; 4] = [
+        BenchmarkedCallKind::Put,
+        BenchmarkedCallKind::LinearizableGet,
+        BenchmarkedCallKind::SerializableGet,
+        BenchmarkedCallKind::JsonPut,
     ];
 }
 
 /// A gRPC or JSON client, depending on the type of call being measured.
-enum ProtocolClient {
+enum GrpcOrJsonClient {
     Grpc(GrpcTestClient),
     Json(JsonClient),
 }
 
-impl std::fmt::Display for MeasuredCall {
+impl std::fmt::Display for BenchmarkedCallKind {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.pad(match self {
-            MeasuredCall::Put => "put",
-            MeasuredCall::LinearizableGet => "get",
-            MeasuredCall::SerializableGet => "stale",
-            MeasuredCall::JsonPut => "json",
+            BenchmarkedCallKind::Put => "put",
+            BenchmarkedCallKind::LinearizableGet => "get",
+            BenchmarkedCallKind::SerializableGet => "stale",
+            BenchmarkedCallKind::JsonPut => "json",
         })
     }
 }
@@ -85,7 +85,7 @@ impl MeasuredCluster {
 
 /// Measurements of one round.
 #[derive(Clone, Copy, Debug)]
-struct RoundStats {
+struct BenchmarkRoundStats {
     /// Calls per second.
     rate: f64,
     /// Median latency, in milliseconds.
@@ -98,11 +98,12 @@ struct RoundStats {
     client_cpu_us: f64,
 }
 
-impl RoundStats {
+impl BenchmarkRoundStats {
     /// Returns the median of each field over all rounds.
-    fn median(rounds: &[RoundStats]) -> RoundStats {
-        let of = |figure: fn(&RoundStats) -> f64| median(rounds.iter().map(figure).collect());
-        RoundStats {
+    fn median(rounds: &[BenchmarkRoundStats]) -> BenchmarkRoundStats {
+        let of =
+            |figure: fn(&BenchmarkRoundStats) -> f64| median(rounds.iter().map(figure).collect());
+        BenchmarkRoundStats {
             rate: of(|round| round.rate),
             p50: of(|round| round.p50),
             p99: of(|round| round.p99),
@@ -112,7 +113,7 @@ impl RoundStats {
     }
 }
 
-impl std::fmt::Display for RoundStats {
+impl std::fmt::Display for BenchmarkRoundStats {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(
             f,
@@ -180,7 +181,7 @@ fn enable_auth(addresses: &[String]) {
 /// Measures `calls` on both clusters in `servers` and prints a table of the results. `other` is the name that the table
 /// shows for the second cluster.
 pub(crate) fn print_comparison(
-    calls: &[MeasuredCall],
+    calls: &[BenchmarkedCallKind],
     servers: &[MeasuredCluster; 2],
     other: &str,
 ) {
@@ -201,7 +202,7 @@ pub(crate) fn print_comparison(
 }
 
 /// Measures `call` on both servers, and prints one table row for each number of concurrent clients.
-fn print_rows(call: MeasuredCall, servers: &[MeasuredCluster; 2]) {
+fn print_rows(call: BenchmarkedCallKind, servers: &[MeasuredCluster; 2]) {
     for clients in CLIENTS {
         let mut rounds = [Vec::new(), Vec::new()];
         for round in 0..=ROUNDS {
@@ -218,7 +219,7 @@ fn print_rows(call: MeasuredCall, servers: &[MeasuredCluster; 2]) {
             .zip(&rounds[1])
             .map(|(ours, theirs)| ours.rate / theirs.rate);
         let ratio = median(ratios.collect());
-        let [ours, theirs] = rounds.map(|rounds| RoundStats::median(&rounds));
+        let [ours, theirs] = rounds.map(|rounds| BenchmarkRoundStats::median(&rounds));
         let call = format!("{call:?}");
         println!("{call:<18} {clients:>10} {ours} {theirs} {ratio:>7.2}");
     }
@@ -237,18 +238,22 @@ fn block_on_multi_thread<T>(future: impl Future<Output = T>) -> T {
         .block_on(future)
 }
 
-async fn run_round(call: MeasuredCall, clients: usize, server: &MeasuredCluster) -> RoundStats {
+async fn run_round(
+    call: BenchmarkedCallKind,
+    clients: usize,
+    server: &MeasuredCluster,
+) -> BenchmarkRoundStats {
     let addresses = &server.addresses;
     let mut ready = Vec::new();
     for at in 0..clients {
         let address = &addresses[at % addresses.len()];
         ready.push(match call {
-            MeasuredCall::JsonPut => {
-                ProtocolClient::Json(JsonClient::logged_in(address, "alice", "secret").await)
+            BenchmarkedCallKind::JsonPut => {
+                GrpcOrJsonClient::Json(JsonClient::logged_in(address, "alice", "secret").await)
             }
             _ => {
                 let client = GrpcTestClient::anonymous(address);
-                ProtocolClient::Grpc(client.logged_in("alice", "secret").await)
+                GrpcOrJsonClient::Grpc(client.logged_in("alice", "secret").await)
             }
         });
     }
@@ -266,8 +271,8 @@ async fn run_round(call: MeasuredCall, clients: usize, server: &MeasuredCluster)
                 let key = format!("bench/{at}/{}", latencies.len() % KEYS);
                 let sent = Instant::now();
                 match &mut client {
-                    ProtocolClient::Grpc(client) => send_call(call, client, key).await,
-                    ProtocolClient::Json(client) => client.put(&key, &[b'v'; VALUE_BYTES]).await,
+                    GrpcOrJsonClient::Grpc(client) => send_call(call, client, key).await,
+                    GrpcOrJsonClient::Json(client) => client.put(&key, &[b'v'; VALUE_BYTES]).await,
                 }
                 latencies.push(sent.elapsed());
             }
@@ -280,7 +285,7 @@ async fn run_round(call: MeasuredCall, clients: usize, server: &MeasuredCluster)
     latencies.sort();
     let at = |percent: usize| latencies[latencies.len() * percent / 100].as_secs_f64() * 1000.0;
     let count = u32::try_from(latencies.len()).unwrap();
-    RoundStats {
+    BenchmarkRoundStats {
         rate: f64::from(count) / seconds,
         p50: at(50),
         p99: at(99),
@@ -289,10 +294,10 @@ async fn run_round(call: MeasuredCall, clients: usize, server: &MeasuredCluster)
     }
 }
 
-async fn send_call(call: MeasuredCall, client: &GrpcTestClient, key: String) {
+async fn send_call(call: BenchmarkedCallKind, client: &GrpcTestClient, key: String) {
     let key = key.into();
     match call {
-        MeasuredCall::Put | MeasuredCall::JsonPut => {
+        BenchmarkedCallKind::Put | BenchmarkedCallKind::JsonPut => {
             let value = vec![b'v'; VALUE_BYTES].into();
             let put = pb::PutRequest {
                 key,
@@ -301,8 +306,8 @@ async fn send_call(call: MeasuredCall, client: &GrpcTestClient, key: String) {
             };
             client.put(put).await.map(drop).unwrap();
         }
-        MeasuredCall::LinearizableGet | MeasuredCall::SerializableGet => {
-            let serializable = matches!(call, MeasuredCall::SerializableGet);
+        BenchmarkedCallKind::LinearizableGet | BenchmarkedCallKind::SerializableGet => {
+            let serializable = matches!(call, BenchmarkedCallKind::SerializableGet);
             let range = pb::RangeRequest {
                 key,
                 serializable,

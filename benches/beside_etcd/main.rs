@@ -49,7 +49,7 @@ mod load;
 fn main() {
     use etcd::{EtcdCluster, EtcdVersion};
     use harness::GatehouseCluster;
-    use load::{MeasuredCall, MeasuredCluster, print_comparison};
+    use load::{BenchmarkedCallKind, MeasuredCluster, print_comparison};
 
     const FLAGS: &[&str] = &["--bcrypt-cost=4"];
 
@@ -59,7 +59,7 @@ fn main() {
     }
     let args: Vec<String> = std::env::args().skip(1).collect();
     let sizes: Vec<usize> = args.iter().filter_map(|arg| arg.parse().ok()).collect();
-    let mut calls = MeasuredCall::ALL.to_vec();
+    let mut calls = BenchmarkedCallKind::ALL.to_vec();
     if calls.iter().any(|call| args.contains(&call.to_string())) {
         calls.retain(|call| args.contains(&call.to_string()));
     }

@@ -2,7 +2,7 @@
 
 use crate::client::GrpcTestClient;
 use crate::relay::NetworkLinkConfig;
-use crate::relayed_cluster::{RelayedCluster, RelayedClusterConfig};
+use crate::relayed_cluster::{SlowNetworkCluster, SlowNetworkClusterConfig};
 use futures_util::future::join_all;
 use gatehouse::pb::etcdserverpb as pb;
 use pb::kv_client::KvClient;
@@ -20,11 +20,11 @@ const WRITERS: usize = 8;
 const EARLY_REVISION: usize = 3 * KEYS / PUTS_PER_TXN + 2 * WRITERS;
 
 pub(crate) async fn measure(program: fn() -> Command) -> Option<String> {
-    let setup = RelayedClusterConfig {
+    let setup = SlowNetworkClusterConfig {
         members: 1,
-        ..RelayedClusterConfig::with_link(NetworkLinkConfig::with_round_trip_ms(0))
+        ..SlowNetworkClusterConfig::with_link(NetworkLinkConfig::with_round_trip_ms(0))
     };
-    let cluster = RelayedCluster::start(program, setup);
+    let cluster = SlowNetworkCluster::start(program, setup);
     let client = cluster.client(cluster.wait_for_leader().await?);
     join_all((0..WRITERS).map(|writer| fill(&client, writer))).await;
     // The first sync of the store after the bulk load writes all pages that the load left unsynced, whatever triggers it.
@@ -41,7 +41,7 @@ pub(crate) async fn measure(program: fn() -> Command) -> Option<String> {
 }
 
 /// Runs a physical compaction. Returns the highest put latency during the compaction, and the compaction's duration.
-async fn compact(cluster: &RelayedCluster, revision: i64) -> (Duration, Duration) {
+async fn compact(cluster: &SlowNetworkCluster, revision: i64) -> (Duration, Duration) {
     let (client, mut compactor) = (cluster.client(0), KvClient::new(cluster.channel(0)));
     let (start, physical) = (Instant::now(), true);
     let request = pb::CompactionRequest { revision, physical };

@@ -2,7 +2,7 @@
 //! members takes 10 ms.
 
 use crate::relay::NetworkLinkConfig;
-use crate::relayed_cluster::{RelayedCluster, RelayedClusterConfig};
+use crate::relayed_cluster::{SlowNetworkCluster, SlowNetworkClusterConfig};
 use futures_util::future::join_all;
 use gatehouse::pb::etcdserverpb as pb;
 use pb::lease_client::LeaseClient;
@@ -18,8 +18,8 @@ const TTL_S: i64 = 5;
 const DURATION: Duration = Duration::from_secs(12);
 
 pub(crate) async fn measure(program: fn() -> Command) -> Option<String> {
-    let setup = RelayedClusterConfig::with_link(NetworkLinkConfig::with_round_trip_ms(10));
-    let cluster = RelayedCluster::start(program, setup);
+    let setup = SlowNetworkClusterConfig::with_link(NetworkLinkConfig::with_round_trip_ms(10));
+    let cluster = SlowNetworkCluster::start(program, setup);
     let leader = cluster.wait_for_leader().await?;
     let at_leader = renew(&cluster, leader).await;
     let at_follower = renew(&cluster, (leader + 1) % setup.members).await;
@@ -28,7 +28,7 @@ pub(crate) async fn measure(program: fn() -> Command) -> Option<String> {
 
 /// Keeps renewing all leases through `member`. Each lease is renewed again as soon as its previous renewal returns.
 /// Returns a line of text that reports the renewal rate and the number of leases that expired.
-async fn renew(cluster: &RelayedCluster, member: usize) -> String {
+async fn renew(cluster: &SlowNetworkCluster, member: usize) -> String {
     let client = cluster.client(member);
     let grant = pb::LeaseGrantRequest { ttl: TTL_S, id: 0 };
     let granted = join_all((0..LEASES).map(|_| client.lease_grant(grant))).await;

@@ -1,7 +1,7 @@
 //! Measures clusters whose members are connected by a network with low bandwidth or high latency.
 
 use crate::relay::NetworkLinkConfig;
-use crate::relayed_cluster::{RelayedCluster, RelayedClusterConfig};
+use crate::relayed_cluster::{SlowNetworkCluster, SlowNetworkClusterConfig};
 use futures_util::future::join_all;
 use std::process::Command;
 use std::time::{Duration, Instant};
@@ -18,11 +18,11 @@ pub(crate) async fn large_put(program: fn() -> Command) -> Option<String> {
         bits_per_second: Some(2_000_000),
         ..NetworkLinkConfig::with_round_trip_ms(10)
     };
-    let setup = RelayedClusterConfig {
+    let setup = SlowNetworkClusterConfig {
         election_ms: 5_000,
-        ..RelayedClusterConfig::with_link(link)
+        ..SlowNetworkClusterConfig::with_link(link)
     };
-    let cluster = RelayedCluster::start(program, setup);
+    let cluster = SlowNetworkCluster::start(program, setup);
     let leader = cluster.client(cluster.wait_for_leader().await?);
     let start = Instant::now();
     let put = leader.set("large", &"v".repeat(1_000_000)).await;
@@ -36,13 +36,13 @@ pub(crate) async fn large_put(program: fn() -> Command) -> Option<String> {
 /// Measures how long a new three-member cluster takes to form: the time from the start until each member has served a
 /// linearizable read. Members connect to each other over TLS, with a round-trip time of 600 ms.
 pub(crate) async fn forming(program: fn() -> Command) -> Option<String> {
-    let setup = RelayedClusterConfig {
+    let setup = SlowNetworkClusterConfig {
         election_ms: 5_000,
         peer_tls: true,
-        ..RelayedClusterConfig::with_link(NetworkLinkConfig::with_round_trip_ms(600))
+        ..SlowNetworkClusterConfig::with_link(NetworkLinkConfig::with_round_trip_ms(600))
     };
     let start = Instant::now();
-    RelayedCluster::start(program, setup)
+    SlowNetworkCluster::start(program, setup)
         .wait_for_leader()
         .await?;
     Some(format!("{:.1} s", start.elapsed().as_secs_f64()))
@@ -51,11 +51,11 @@ pub(crate) async fn forming(program: fn() -> Command) -> Option<String> {
 /// Measures the write throughput at the leader, in MB of values per second. The round trip between members takes 100
 /// ms.
 pub(crate) async fn throughput(program: fn() -> Command) -> Option<String> {
-    let setup = RelayedClusterConfig {
+    let setup = SlowNetworkClusterConfig {
         election_ms: 5_000,
-        ..RelayedClusterConfig::with_link(NetworkLinkConfig::with_round_trip_ms(100))
+        ..SlowNetworkClusterConfig::with_link(NetworkLinkConfig::with_round_trip_ms(100))
     };
-    let cluster = RelayedCluster::start(program, setup);
+    let cluster = SlowNetworkCluster::start(program, setup);
     let leader = cluster.wait_for_leader().await?;
     let value = "v".repeat(VALUE_BYTES);
     let start = Instant::now();

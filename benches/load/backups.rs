@@ -28,7 +28,7 @@ const MEMORY_MAX: f64 = 100.0;
 const ROUNDS: usize = 3;
 
 /// Measurements of one snapshot.
-struct SnapshotCost {
+struct SnapshotMeasurements {
     /// Duration of the snapshot, in seconds.
     seconds: f64,
     /// Two p99 write latencies, in seconds. The first was measured before the snapshot, and the second during it.
@@ -45,8 +45,8 @@ pub(crate) fn run() -> bool {
     let backup_dir = TempDir::new_in(TMPFS).or_else(|_| TempDir::new());
     let backup_dir = backup_dir.unwrap();
     let file = backup_dir.path().join("snapshot.db");
-    let costs: Vec<SnapshotCost> = (0..ROUNDS).map(|_| save(member, &file)).collect();
-    let median = |figure: fn(&SnapshotCost) -> f64| {
+    let costs: Vec<SnapshotMeasurements> = (0..ROUNDS).map(|_| save(member, &file)).collect();
+    let median = |figure: fn(&SnapshotMeasurements) -> f64| {
         let mut figures: Vec<f64> = costs.iter().map(figure).collect();
         figures.sort_by(f64::total_cmp);
         figures[ROUNDS / 2]
@@ -77,7 +77,7 @@ pub(crate) fn run() -> bool {
         && latency_ok
 }
 
-fn save(member: &GatehouseMember, file: &Path) -> SnapshotCost {
+fn save(member: &GatehouseMember, file: &Path) -> SnapshotMeasurements {
     let before = p99_write_latency_during(member, |_| std::thread::sleep(BASELINE_DURATION));
     let resident = || member.memory_bytes("VmRSS");
     let (memory_before, done) = (resident(), AtomicBool::new(false));
@@ -101,7 +101,7 @@ fn save(member: &GatehouseMember, file: &Path) -> SnapshotCost {
         done.store(true, Ordering::Relaxed);
         (during, peak.join().unwrap())
     });
-    SnapshotCost {
+    SnapshotMeasurements {
         seconds: start.elapsed().as_secs_f64(),
         p99_latencies: [before, during],
         memory: megabytes(memory - memory_before),

@@ -4,7 +4,7 @@
 use crate::error::LiveError;
 use crate::members::AdminClient;
 use crate::namespace::{PlanNamespace, ROOT};
-use crate::revisions::RevisionMap;
+use crate::revisions::ClusterToPlanRevisionMap;
 use futures_util::stream::{self, StreamExt as _};
 use gatehouse::pb::etcdserverpb as pb;
 use pb::auth_client::AuthClient;
@@ -89,7 +89,7 @@ impl AdminClient {
         &self,
         base: i64,
         names: &PlanNamespace,
-    ) -> Result<RevisionMap, LiveError> {
+    ) -> Result<ClusterToPlanRevisionMap, LiveError> {
         let newest = self.revision().await?;
         let mut foreign = Vec::new();
         if newest > base {
@@ -103,7 +103,7 @@ impl AdminClient {
             };
             watched.map_err(timed_out)??;
         }
-        Ok(RevisionMap { base, foreign })
+        Ok(ClusterToPlanRevisionMap { base, foreign })
     }
 
     async fn collect_foreign_revisions(

@@ -174,7 +174,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn plan_requests_are_confined_to_prefixed_keys_users_and_roles() {
+    fn namespace_confines_a_plan_to_its_own_keys_and_roles() {
         let names = PlanNamespace::new("live/x/1");
         let everything = |key: &str| Op::Delete {
             key: key.into(),

@@ -14,7 +14,7 @@ const KILL_PREFIX: &str = "kill n";
 /// that the member has been killed. The second is the value that the first count had when the member last served a
 /// linearizable call. If the counts differ, the member may still be catching up.
 #[derive(Clone, Copy, Default)]
-struct KillCounts {
+struct MemberKillCounts {
     killed: u32,
     caught_up: u32,
 }
@@ -24,14 +24,14 @@ struct PendingCall {
     member: u64,
     is_local: bool,
     /// The member's kill counts at the time when the call was sent.
-    kills: KillCounts,
+    kills: MemberKillCounts,
 }
 
 /// Finds the reads that a member served from its local state, such as serializable gets, while it was still catching up
 /// after being killed. Sets the outcome of each such read to unknown, so that the checker ignores the possibly stale
 /// result.
 pub(crate) fn discard_stale_local_reads(events: &mut [Event]) {
-    let mut members: BTreeMap<u64, KillCounts> = BTreeMap::new();
+    let mut members: BTreeMap<u64, MemberKillCounts> = BTreeMap::new();
     let mut calls = BTreeMap::new();
     for event in events {
         match &mut event.what {
@@ -92,7 +92,7 @@ mod tests {
     use gatehouse_judge::record::Op;
 
     #[test]
-    fn serializable_reads_are_discarded_until_restarted_member_catches_up() {
+    fn serializable_reads_are_discarded_while_a_restarted_member_catches_up() {
         let get = |serializable| Op::Get {
             key: "a".into(),
             range_end: "".into(),
@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn discard_all_outcomes_sets_call_outcomes_to_unknown() {
+    fn discarding_outcomes_marks_every_call_as_unknown() {
         let outcome = Outcome::Ok(Box::default());
         let response = What::Return { call: 1, outcome };
         let mut events = [Event {

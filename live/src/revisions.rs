@@ -12,7 +12,7 @@ const IMPOSSIBLE_REVISION: i64 = -1;
 /// Mapping from a real cluster's revisions to a test plan's revisions. A plan numbers its revisions as if the store had
 /// started empty and only the plan's own clients had written to it.
 #[derive(Clone, Debug)]
-pub(crate) struct RevisionMap {
+pub(crate) struct ClusterToPlanRevisionMap {
     /// The cluster's revision when the plan began.
     pub(crate) base: i64,
     /// Revisions after `base` that were created by clients outside the plan, in ascending order.
@@ -21,7 +21,7 @@ pub(crate) struct RevisionMap {
 
 /// The purpose for which a request contains a revision: to read at that revision, or to compare with it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum RevisionUse {
+enum RevisionPurposeInRequest {
     /// The operation reads at the revision.
     Read,
     /// The revision is the operand of a transaction's comparison with a key's create revision or mod revision.
@@ -29,9 +29,11 @@ enum RevisionUse {
 }
 
 /// Calls `change` on every revision in an operation, including nested operations.
-fn for_each_revision(op: &mut Op, change: &mut impl FnMut(RevisionUse, &mut i64)) {
+fn for_each_revision(op: &mut Op, change: &mut impl FnMut(RevisionPurposeInRequest, &mut i64)) {
     match op {
-        Op::Get { revision, .. } if *revision != 0 => change(RevisionUse::Read, revision),
+        Op::Get { revision, .. } if *revision != 0 => {
+            change(RevisionPurposeInRequest::Read, revision)
+        }
         Op::Txn {
             compare,
             success,
@@ -41,7 +43,7 @@ fn for_each_revision(op: &mut Op, change: &mut impl FnMut(RevisionUse, &mut i64)
                 if let Operand::ModRevision(revision) | Operand::CreateRevision(revision) =
                     &mut compare.equals
                 {
-                    change(RevisionUse::Compare, revision);
+                    change(RevisionPurposeInRequest::Compare, revision);
                 }
             }
             for op in success.iter_mut().chain(failure) {
@@ -57,11 +59,11 @@ fn for_each_revision(op: &mut Op, change: &mut impl FnMut(RevisionUse, &mut i64)
 /// assumes that only the plan's own clients write to the cluster.
 pub(crate) fn convert_op_to_cluster(base: i64, op: &mut Op) {
     for_each_revision(op, &mut |_, revision| {
-        *revision = RevisionMap::to_cluster(base, *revision);
+        *revision = ClusterToPlanRevisionMap::to_cluster(base, *revision);
     });
 }
 
-impl RevisionMap {
+impl ClusterToPlanRevisionMap {
     /// Converts a revision from the test plan's numbering to the real cluster's numbering. A plan counts revisions as
     /// if the store had started empty. `base` is the cluster's revision when the plan began. The conversion assumes
     /// that only the plan's own clients write to the cluster.
@@ -122,15 +124,15 @@ impl RevisionMap {
     fn convert_request(&self, op: &mut Op) -> bool {
         let mut reads = false;
         for_each_revision(op, &mut |usage, revision| {
-            let sent = RevisionMap::to_cluster(self.base, *revision);
-            let is_foreign =
-                usage == RevisionUse::Compare && self.foreign.binary_search(&sent).is_ok();
+            let sent = ClusterToPlanRevisionMap::to_cluster(self.base, *revision);
+            let is_foreign = usage == RevisionPurposeInRequest::Compare
+                && self.foreign.binary_search(&sent).is_ok();
             *revision = if is_foreign {
                 IMPOSSIBLE_REVISION
             } else {
                 self.to_plan(sent)
             };
-            reads |= usage == RevisionUse::Read;
+            reads |= usage == RevisionPurposeInRequest::Read;
         });
         reads
     }
@@ -152,8 +154,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn revision_mapping_skips_writes_by_clients_outside_the_plan() {
-        let revisions = RevisionMap {
+    fn plan_revisions_do_not_count_writes_by_outside_clients() {
+        let revisions = ClusterToPlanRevisionMap {
             base: 100,
             foreign: vec![102, 103, 106],
         };
@@ -161,16 +163,19 @@ mod tests {
             .map(|cluster_revision| revisions.to_plan(cluster_revision));
         assert_eq!(converted, [1, 2, 2, 2, 3, 4, 4, 5]);
         assert_eq!(
-            (revisions.to_plan(0), RevisionMap::to_cluster(100, 0)),
+            (
+                revisions.to_plan(0),
+                ClusterToPlanRevisionMap::to_cluster(100, 0)
+            ),
             (0, 0)
         );
-        let without_foreign = RevisionMap {
+        let without_foreign = ClusterToPlanRevisionMap {
             base: 100,
             foreign: Vec::new(),
         };
         for revision in 1..30 {
             assert_eq!(
-                without_foreign.to_plan(RevisionMap::to_cluster(100, revision)),
+                without_foreign.to_plan(ClusterToPlanRevisionMap::to_cluster(100, revision)),
                 revision
             );
         }

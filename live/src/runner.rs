@@ -7,7 +7,7 @@ use crate::interrupt::InterruptFlag;
 use crate::members::{AdminClient, RETRY_TIMEOUT};
 use crate::namespace::PlanNamespace;
 use crate::restarts;
-use crate::site::LiveEnvironment;
+use crate::site::LiveClusterEnvironment;
 use gatehouse_clients::client::{self, SetupFailure};
 use gatehouse_clients::environment::ClientEnvironment;
 use gatehouse_clients::plan::Plan;
@@ -65,7 +65,7 @@ impl PlanRunner {
         let start = Instant::now();
         let (members, initial) = (Arc::clone(&self.members), &self.initial);
         let base = self.prepare(&names).await?;
-        let site = LiveEnvironment::new(
+        let site = LiveClusterEnvironment::new(
             (Arc::clone(&plan), seed),
             Arc::clone(&members),
             names.clone(),
@@ -186,7 +186,10 @@ impl PlanRunner {
 
     /// Runs the plan's set-up, clients and faults. Returns `Some` if the run failed in a way that is evident without
     /// the checker, for example because it timed out or a member is down.
-    async fn execute(&self, live: &Arc<LiveEnvironment>) -> Result<Option<RunFailure>, LiveError> {
+    async fn execute(
+        &self,
+        live: &Arc<LiveClusterEnvironment>,
+    ) -> Result<Option<RunFailure>, LiveError> {
         let site = || Arc::clone(live) as Arc<dyn ClientEnvironment>;
         let plan = live.plan();
         match client::set_up(site()).await {

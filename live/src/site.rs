@@ -26,7 +26,7 @@ pub(crate) struct RecordedEvents {
 
 /// The [`ClientEnvironment`] for a real cluster, as opposed to a simulated one. The clients of one test plan reach the
 /// cluster through it.
-pub(crate) struct LiveEnvironment {
+pub(crate) struct LiveClusterEnvironment {
     plan: Arc<Plan>,
     seed: u64,
     labels: StepLabels,
@@ -43,19 +43,19 @@ pub(crate) struct LiveEnvironment {
     recorded: Mutex<RecordedEvents>,
 }
 
-impl LiveEnvironment {
+impl LiveClusterEnvironment {
     pub(crate) fn new(
         (plan, seed): (Arc<Plan>, u64),
         members: Arc<AdminClient>,
         names: PlanNamespace,
         (base, has_root): (i64, bool),
-    ) -> LiveEnvironment {
+    ) -> LiveClusterEnvironment {
         let root_password_id = plan.setup.iter().find_map(|step| match &step.op {
             Op::UserAdd { user, password } if user == ROOT => Some(password.to_string()),
             _ => None,
         });
         let passwords = root_password_id.map(|id| (id, members.password().to_owned()));
-        LiveEnvironment {
+        LiveClusterEnvironment {
             labels: StepLabels::new(&plan),
             plan,
             seed,
@@ -115,7 +115,7 @@ impl LiveEnvironment {
     }
 }
 
-impl ClientEnvironment for LiveEnvironment {
+impl ClientEnvironment for LiveClusterEnvironment {
     fn plan(&self) -> &Arc<Plan> {
         &self.plan
     }

@@ -45,7 +45,7 @@ fn without_member_events(mut history: History) -> History {
 }
 
 #[test]
-fn correct_runs_pass_when_checked_from_client_calls_alone() {
+fn checker_accepts_correct_histories_that_contain_only_client_calls() {
     for name in ["single-member", "login-vs-change-password", "stolen-token"] {
         for seed in 1..=3 {
             let verdict = verdict_of(&client_only_history(name, seed, None));
@@ -59,7 +59,7 @@ fn correct_runs_pass_when_checked_from_client_calls_alone() {
 /// the members' events from each history, and checks the rest. No verdict may be a violation, and at least 90 % of the
 /// verdicts must be "ok".
 #[test]
-fn plans_for_real_clusters_mostly_pass_when_checked_from_client_calls_alone() {
+fn client_calls_suffice_to_check_most_plans_for_real_clusters() {
     let options = RunOptions {
         general: true,
         brief: true,
@@ -78,7 +78,7 @@ fn plans_for_real_clusters_mostly_pass_when_checked_from_client_calls_alone() {
 }
 
 #[test]
-fn planted_bugs_are_detected_from_client_calls_alone() {
+fn checker_detects_planted_bugs_in_histories_with_only_client_calls() {
     for (name, bug) in [
         ("login-vs-change-password", "authn-changepw-toctou/a"),
         ("login-vs-change-password", "authn-changepw-toctou/c"),
@@ -168,7 +168,7 @@ fn count_minimal_counterexamples(seed: u64) -> u32 {
 /// Takes the history of a correct run and changes the outcome of some calls to "unknown", as if their responses were
 /// lost. The checker must never report a violation for the result.
 #[test]
-fn correct_history_with_lost_responses_is_not_a_violation() {
+fn checker_accepts_a_correct_history_with_lost_responses() {
     let history = client_only_history("role-deleted", 1, None);
     for call in [20, 25, 26, 48, 60] {
         for kept in [vec![call], vec![20, call], vec![25, 48, call]] {

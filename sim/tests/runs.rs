@@ -38,7 +38,7 @@ fn verdict(run: &FinishedRun) -> (VerdictKind, Option<&str>) {
 }
 
 #[test]
-fn run_that_reaches_its_minimum_call_counts_is_ok() {
+fn verdict_is_ok_if_a_run_has_as_many_calls_as_expected() {
     let run = run_plan(&format!("{BASE}[expect]\nallowed = 20\n"), false);
     assert_eq!(
         verdict(&run),
@@ -50,7 +50,7 @@ fn run_that_reaches_its_minimum_call_counts_is_ok() {
 }
 
 #[test]
-fn run_below_minimum_call_counts_is_undecided_even_with_general_option() {
+fn verdict_is_undecided_if_a_run_has_fewer_calls_than_expected() {
     for general in [false, true] {
         let run = run_plan(&format!("{BASE}[expect]\ndenied = 1\n"), general);
         assert_eq!(verdict(&run), (VerdictKind::Undecided, Some("coverage")));
@@ -82,7 +82,7 @@ fn verdict_is_stuck_if_the_run_exceeds_its_time_limit() {
 }
 
 #[test]
-fn unexpected_step_result_is_a_violation_unless_expectations_are_ignored() {
+fn verdict_is_violation_if_a_step_has_an_unexpected_outcome() {
     let text = BASE.replacen("repeat = 20", "repeat = 20, expect = \"refused\"", 1);
     let run = run_plan(&text, false);
     assert_eq!(verdict(&run), (VerdictKind::Violation, Some("scenario")));
@@ -128,7 +128,7 @@ fn verdict_is_undecided_if_the_cluster_rejects_a_setup_step() {
 }
 
 #[test]
-fn each_fault_kind_is_recorded_and_the_cluster_recovers() {
+fn cluster_recovers_from_every_kind_of_injected_fault() {
     let faults = [
         ("kind = \"kill\"\nmember = \"leader\"", "kill n"),
         ("kind = \"kill\"\nmember = 1\nfor_ms = 300", "restart n1"),
@@ -311,7 +311,7 @@ fn lost_raft_message_is_recorded_with_the_reason_for_its_loss() {
 }
 
 #[test]
-fn recording_raft_messages_keeps_the_trace_hash_and_the_history_small() {
+fn recording_raft_messages_does_not_change_the_trace_hash() {
     let scenario = gatehouse_sim::plan::scenarios::named("new-enemy").unwrap();
     let [with, without] = [false, true].map(|brief| {
         let options = RunOptions {
@@ -342,7 +342,7 @@ fn history_records_whether_the_run_completed_or_got_stuck() {
 }
 
 #[test]
-fn violation_explanation_mentions_a_call_that_the_verdict_refers_to() {
+fn explanation_of_a_violation_mentions_one_of_the_offending_calls() {
     let scenario = gatehouse_sim::plan::scenarios::named("stolen-token").unwrap();
     let options = RunOptions {
         bug: gatehouse::planted::Bug::named("credential-change-keeps-tokens/a")
@@ -368,7 +368,7 @@ fn violation_explanation_mentions_a_call_that_the_verdict_refers_to() {
 }
 
 #[test]
-fn verdict_is_undecided_if_token_limit_blocks_the_liveness_check_login() {
+fn verdict_is_undecided_if_the_token_limit_blocks_the_liveness_check() {
     let plan = r#"
 version = 1
 name = "full"

@@ -11,7 +11,7 @@ const DEFAULT_JWT_TTL: Duration = Duration::from_secs(300);
 
 /// Value of the `--auth-token` flag. It selects the kind of token that a login returns.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum AuthTokenSetting {
+pub(crate) enum AuthTokenFlagValue {
     /// Simple tokens, as in etcd: random strings that every member can look up in the replicated state.
     Simple,
     /// Signed JSON Web Tokens.
@@ -27,14 +27,14 @@ pub(crate) struct JwtOptions {
     ttl: Option<Duration>,
 }
 
-impl FromStr for AuthTokenSetting {
+impl FromStr for AuthTokenFlagValue {
     type Err = String;
 
-    fn from_str(text: &str) -> Result<AuthTokenSetting, String> {
+    fn from_str(text: &str) -> Result<AuthTokenFlagValue, String> {
         let mut parts = text.split(',');
         match parts.next() {
-            Some("simple") if text == "simple" => Ok(AuthTokenSetting::Simple),
-            Some("jwt") => options(parts).map(AuthTokenSetting::Jwt),
+            Some("simple") if text == "simple" => Ok(AuthTokenFlagValue::Simple),
+            Some("jwt") => options(parts).map(AuthTokenFlagValue::Jwt),
             _ => {
                 Err("must be 'simple' or 'jwt,sign-method=…,priv-key=…,pub-key=…,ttl=…'".to_owned())
             }
@@ -94,7 +94,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn auth_token_options_parse_in_etcd_syntax() {
+    fn auth_token_flag_accepts_the_same_syntax_as_etcd() {
         let all = "jwt,pub-key=a.pub,priv-key=a.key,sign-method=RS256,ttl=1h30m";
         let expected = JwtOptions {
             public: Some("a.pub".into()),
@@ -102,12 +102,12 @@ mod tests {
             method: "RS256".to_owned(),
             ttl: Some(Duration::from_secs(5400)),
         };
-        assert_eq!(all.parse(), Ok(AuthTokenSetting::Jwt(expected)));
-        assert_eq!("simple".parse(), Ok(AuthTokenSetting::Simple));
+        assert_eq!(all.parse(), Ok(AuthTokenFlagValue::Jwt(expected)));
+        assert_eq!("simple".parse(), Ok(AuthTokenFlagValue::Simple));
     }
 
     #[test]
-    fn invalid_auth_token_option_is_named_in_the_error() {
+    fn error_for_invalid_auth_token_flag_names_the_bad_option() {
         for (text, expected) in [
             ("", "must be 'simple' or"),
             ("simple,ttl=3s", "must be 'simple' or"),
@@ -135,13 +135,13 @@ mod tests {
             ),
             ("jwt,sign-method=RS256,kid=7", "unknown option 'kid'"),
         ] {
-            let error = text.parse::<AuthTokenSetting>().unwrap_err();
+            let error = text.parse::<AuthTokenFlagValue>().unwrap_err();
             assert!(error.starts_with(expected), "{text}: {error}");
         }
-        let missing: AuthTokenSetting = "jwt,sign-method=RS256,priv-key=/nowhere/a.key"
+        let missing: AuthTokenFlagValue = "jwt,sign-method=RS256,priv-key=/nowhere/a.key"
             .parse()
             .unwrap();
-        let AuthTokenSetting::Jwt(options) = missing else {
+        let AuthTokenFlagValue::Jwt(options) = missing else {
             panic!()
         };
         assert!(

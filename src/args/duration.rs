@@ -79,7 +79,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn durations_parse_like_etcd() {
+    fn durations_are_parsed_as_in_etcd() {
         for (text, millis) in [
             ("0", 0),
             ("0s", 0),

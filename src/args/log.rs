@@ -29,7 +29,7 @@ pub(super) struct LogArgs {
         value_name = "LEVELS",
         value_delimiter = ','
     )]
-    log_package_levels: Vec<PackageLogLevel>,
+    log_package_levels: Vec<LogLevelForPackage>,
 
     /// Where the log goes, comma-separated: `stderr`, `stdout`, or files, which are appended to; `default` is standard error.
     #[arg(
@@ -47,7 +47,7 @@ pub(super) struct LogArgs {
 
     /// Log format, given as the name of one of etcd's logging libraries: `zap` means json, `capnslog` means console.
     #[arg(long, env = "ETCD_LOGGER", default_value = "capnslog")]
-    logger: EtcdLoggerName,
+    logger: EtcdLoggingLibrary,
 }
 
 /// Minimum severity of the messages that are logged.
@@ -73,7 +73,7 @@ pub(crate) enum LogFormat {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-enum EtcdLoggerName {
+enum EtcdLoggingLibrary {
     Zap,
     Capnslog,
 }
@@ -92,7 +92,7 @@ pub(crate) enum LogOutput {
 /// One item of `--log-package-levels`, such as `auth=DEBUG`. It sets the log level for the code that corresponds to one
 /// etcd package.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct PackageLogLevel {
+struct LogLevelForPackage {
     /// Path of the Gatehouse module that corresponds to the named etcd package. It is `None` if no module corresponds
     /// to that package.
     target: Option<&'static str>,
@@ -138,8 +138,8 @@ impl LogArgs {
         outputs.dedup();
         let levels = self.log_package_levels.iter();
         let by_logger = match self.logger {
-            EtcdLoggerName::Zap => LogFormat::Json,
-            EtcdLoggerName::Capnslog => LogFormat::Console,
+            EtcdLoggingLibrary::Zap => LogFormat::Json,
+            EtcdLoggingLibrary::Capnslog => LogFormat::Console,
         };
         LogSettings {
             level: if self.debug {
@@ -169,15 +169,15 @@ impl FromStr for LogOutput {
     }
 }
 
-impl FromStr for PackageLogLevel {
+impl FromStr for LogLevelForPackage {
     type Err = String;
 
-    fn from_str(text: &str) -> Result<PackageLogLevel, String> {
+    fn from_str(text: &str) -> Result<LogLevelForPackage, String> {
         let (package, level) = text.split_once('=').ok_or("must be PACKAGE=LEVEL")?;
         let level = LogLevel::from_str(level.trim(), true)?;
         let known = PACKAGES.iter().find(|(known, _)| *known == package.trim());
         let target = known.map(|(_, target)| *target);
-        Ok(PackageLogLevel { target, level })
+        Ok(LogLevelForPackage { target, level })
     }
 }
 
@@ -187,19 +187,19 @@ mod tests {
     use clap::Parser as _;
 
     #[derive(Debug, clap::Parser)]
-    struct TestCommandLine {
+    struct LogFlagsTestParser {
         #[command(flatten)]
         log: LogArgs,
     }
 
     fn log(line: &str) -> Result<LogSettings, String> {
         let words = std::iter::once("gatehouse").chain(line.split_whitespace());
-        let line = TestCommandLine::try_parse_from(words).map_err(|error| error.to_string())?;
+        let line = LogFlagsTestParser::try_parse_from(words).map_err(|error| error.to_string())?;
         Ok(line.log.log())
     }
 
     #[test]
-    fn log_level_flags_of_all_etcd_releases_are_accepted() {
+    fn log_level_flags_from_every_etcd_release_are_accepted() {
         for (line, level) in [
             ("", LogLevel::Info),
             ("--log-level=warn", LogLevel::Warn),
@@ -242,7 +242,7 @@ mod tests {
     }
 
     #[test]
-    fn log_format_default_depends_on_logger_flag() {
+    fn default_log_format_depends_on_the_logger_flag() {
         for (line, format) in [
             ("", LogFormat::Console),
             ("--logger=zap", LogFormat::Json),

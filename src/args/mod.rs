@@ -20,14 +20,14 @@ mod tls;
 mod url;
 pub(crate) mod usage;
 
-pub(crate) use auth_token::AuthTokenSetting;
+pub(crate) use auth_token::AuthTokenFlagValue;
 use clap::builder::RangedU64ValueParser;
 use clap::{Parser, ValueEnum};
-use clients::ClientArgs;
+use clients::ClientConnectionArgs;
 use clients::http::HttpArgs;
 use clients::monitoring::MonitoringArgs;
 use cluster::ClusterArgs;
-use commands::ProgramCommand;
+use commands::CliSubcommand;
 use compaction::CompactionArgs;
 use corruption_check::CorruptionCheckArgs;
 use duration::duration;
@@ -79,10 +79,10 @@ const DEFAULT_QUOTA_BYTES: u64 = 2 << 30;
 pub(crate) struct Args {
     /// Subcommand to run instead of the server.
     #[command(subcommand)]
-    pub(crate) command: Option<ProgramCommand>,
+    pub(crate) command: Option<CliSubcommand>,
 
     #[command(flatten)]
-    read_before: PreprocessedArgs,
+    read_before: ConfigFileAndFeatureGateArgs,
 
     #[command(flatten)]
     cluster: ClusterArgs,
@@ -102,7 +102,7 @@ pub(crate) struct Args {
         default_value = "simple",
         value_name = "KIND"
     )]
-    auth_token: AuthTokenSetting,
+    auth_token: AuthTokenFlagValue,
 
     /// Lifetime of a simple token after its last use, in seconds.
     #[arg(long, env = "ETCD_AUTH_TOKEN_TTL", value_name = "SECONDS", default_value_t = TOKEN_TTL.as_secs(),
@@ -156,7 +156,7 @@ pub(crate) struct Args {
     compaction: CompactionArgs,
 
     #[command(flatten)]
-    clients: ClientArgs,
+    clients: ClientConnectionArgs,
 
     #[command(flatten)]
     http: HttpArgs,
@@ -193,7 +193,7 @@ pub(crate) struct Args {
 /// The `--config-file` and `--feature-gates` flags. Gatehouse processes both itself before clap parses the other flags.
 /// They are declared here only so that clap accepts them and lists them in `--help`.
 #[derive(clap::Args, Debug)]
-struct PreprocessedArgs {
+struct ConfigFileAndFeatureGateArgs {
     /// Configuration file in etcd's format (YAML); replaces all flags and variables.
     #[arg(long, env = "ETCD_CONFIG_FILE", value_name = "FILE")]
     config_file: Option<PathBuf>,
@@ -228,7 +228,7 @@ pub(crate) struct ServerSettings {
     pub(crate) config: Config,
     pub(crate) extras: ExtraConfig,
     /// Kind of auth token that a login returns: a simple token or a JWT.
-    pub(crate) auth_token: AuthTokenSetting,
+    pub(crate) auth_token: AuthTokenFlagValue,
     /// Sources of the TLS certificates. The first item is for client connections, and the second is for peer
     /// connections. An item is `None` if no URL for that kind of connection uses `https://`.
     pub(crate) tls: [Option<CertificateSource>; 2],

@@ -55,7 +55,7 @@ fn flag_defaults_match_etcd() {
 }
 
 #[test]
-fn member_order_in_initial_cluster_does_not_affect_member_and_cluster_ids() {
+fn cluster_and_member_ids_are_independent_of_initial_cluster_order() {
     let one = parse(
         "--name=a --initial-advertise-peer-urls=http://h:1 --initial-cluster a=http://h:1,b=http://h:2",
     );
@@ -70,7 +70,7 @@ fn member_order_in_initial_cluster_does_not_affect_member_and_cluster_ids() {
 }
 
 #[test]
-fn corruption_check_flags_work_under_current_and_experimental_names() {
+fn corruption_check_flags_also_work_under_their_experimental_names() {
     let comparisons = |flags| {
         let CorruptionCheckConfig { at_start, every } = parse(flags).unwrap().config.comparisons;
         (at_start, every.as_secs())
@@ -90,7 +90,7 @@ fn corruption_check_flags_work_under_current_and_experimental_names() {
 }
 
 #[test]
-fn metrics_and_defrag_flags_set_monitoring_options() {
+fn metrics_flag_and_defrag_flag_are_copied_to_the_configuration() {
     let monitoring = |flags| {
         let extras = parse(flags).unwrap().extras;
         (extras.times_calls, extras.yields_to_defragment)
@@ -108,7 +108,7 @@ fn metrics_and_defrag_flags_set_monitoring_options() {
 }
 
 #[test]
-fn compaction_retention_accepts_hours_durations_and_revisions() {
+fn compaction_retention_can_be_given_as_hours_duration_or_revision_count() {
     let minutes = |minutes: u64| Retention::Time(Duration::from_secs(60 * minutes));
     for (flags, expected) in [
         ("", Retention::Everything),
@@ -160,7 +160,7 @@ fn invalid_compaction_retention_is_rejected() {
 }
 
 #[test]
-fn repeated_name_in_initial_cluster_is_one_member_with_several_urls() {
+fn member_listed_twice_in_initial_cluster_gets_both_urls() {
     let all = "--initial-cluster=a=http://h:2,b=http://h:3,a=http://h:1";
     let one = parse(&format!(
         "--name=a --initial-advertise-peer-urls=http://h:1,http://h:2 {all}"
@@ -183,7 +183,7 @@ fn assert_errors(rows: &[(&str, &str)]) {
 }
 
 #[test]
-fn invalid_flag_error_reports_the_flag_its_value_and_the_reason() {
+fn error_for_invalid_flag_names_the_flag_value_and_reason() {
     assert_errors(&[
         (
             "--election-timeout 400",
@@ -257,7 +257,7 @@ fn invalid_flag_error_reports_the_flag_its_value_and_the_reason() {
 }
 
 #[test]
-fn urls_need_an_http_scheme_and_a_valid_port() {
+fn url_without_http_scheme_or_valid_port_is_rejected() {
     assert_errors(&[
         (
             "--listen-peer-urls unix://localhost:1",
@@ -278,7 +278,7 @@ fn urls_need_an_http_scheme_and_a_valid_port() {
 }
 
 #[test]
-fn ipv6_and_wildcard_listen_addresses_are_parsed() {
+fn listen_urls_may_use_ipv6_addresses_or_the_wildcard_address() {
     let settings = parse(
         "--listen-client-urls http://[::1]:1,http://0.0.0.0:2 --advertise-client-urls http://me.example:1/",
     );
@@ -290,11 +290,11 @@ fn ipv6_and_wildcard_listen_addresses_are_parsed() {
 }
 
 #[test]
-fn snapshot_status_and_restore_subcommands_are_parsed() {
+fn snapshot_status_command_and_restore_command_parse_their_arguments() {
     use commands::backup::{SnapshotCommand, SnapshotStatusFormat};
     let parse = |line: &str| Args::try_parse_from(line.split(' ')).map(|args| args.command);
     let status = parse("gatehouse snapshot status a.db -w json").unwrap();
-    let Some(ProgramCommand::Snapshot {
+    let Some(CliSubcommand::Snapshot {
         command: SnapshotCommand::Status { file, write_out },
     }) = status
     else {
@@ -305,7 +305,7 @@ fn snapshot_status_and_restore_subcommands_are_parsed() {
         ("a.db".into(), SnapshotStatusFormat::Json)
     );
     let cluster = "--name=b --initial-advertise-peer-urls=http://h:2 --initial-cluster=a=http://h:1,b=http://h:2";
-    let Some(ProgramCommand::Restore(args)) =
+    let Some(CliSubcommand::Restore(args)) =
         parse(&format!("gatehouse restore a.db {cluster}")).unwrap()
     else {
         panic!("expected the restore subcommand");
@@ -325,12 +325,12 @@ fn snapshot_status_and_restore_subcommands_are_parsed() {
 }
 
 #[test]
-fn mirror_flags_are_validated_and_passwords_hidden_from_debug() {
-    use commands::mirror::{ClientTlsFiles, MirrorClusterSettings, MirrorSettings};
+fn mirror_command_validates_flags_and_redacts_passwords_in_debug_output() {
+    use commands::mirror::{ClientTlsFiles, MirrorConnectionSettings, MirrorSettings};
     let settings = |flags: &str| {
         let line = format!("gatehouse mirror --from http://a:1,http://b:1 {flags}");
         match Args::try_parse_from(line.split(' ')).map(|args| args.command) {
-            Ok(Some(ProgramCommand::Mirror(args))) => {
+            Ok(Some(CliSubcommand::Mirror(args))) => {
                 args.settings().map_err(|error| error.to_string())
             }
             other => Err(format!("{other:?}")),
@@ -347,7 +347,7 @@ fn mirror_flags_are_validated_and_passwords_hidden_from_debug() {
         overwrite,
         max_txn_ops,
     } = parsed;
-    let MirrorClusterSettings {
+    let MirrorConnectionSettings {
         members,
         login,
         tls: trust,

@@ -3,7 +3,7 @@
 
 use super::database::{BoltDatabase, BoltPage, BucketLocation};
 use super::error::BoltError;
-use super::page::{HEADER_BYTES, LeafElement, PageHeader, PageKind, child, read_u64};
+use super::page::{BoltLeafElement, BoltPageHeader, BoltPageType, HEADER_BYTES, child, read_u64};
 use bytes::Bytes;
 use std::io::{Read, Seek};
 
@@ -78,7 +78,7 @@ impl BucketCursor {
             let (number, element) = (page.header.number, *at);
             *at += 1;
             let damaged = |what| BoltError::Damaged { page: number, what };
-            if page.header.kind == PageKind::Leaf {
+            if page.header.kind == BoltPageType::Leaf {
                 let row = parse_row(&page.bytes, element);
                 let row = row.ok_or(damaged("has a row that is out of bounds"))?;
                 if self
@@ -136,7 +136,7 @@ impl<F: Read + Seek> BoltDatabase<F> {
 }
 
 fn parse_row(page: &Bytes, at: usize) -> Option<BoltRow> {
-    let LeafElement { bucket, key, value } = LeafElement::parse(page, at)?;
+    let BoltLeafElement { bucket, key, value } = BoltLeafElement::parse(page, at)?;
     let (key, value) = (page.slice_ref(key), page.slice_ref(value));
     let value = if bucket {
         let root = value.get(..BUCKET_HEADER_BYTES)?;
@@ -153,9 +153,9 @@ fn parse_row(page: &Bytes, at: usize) -> Option<BoltRow> {
 fn parse_inline_page(bytes: Bytes) -> Result<BoltPage, BoltError> {
     let head = bytes
         .first_chunk::<HEADER_BYTES>()
-        .and_then(PageHeader::parse);
+        .and_then(BoltPageHeader::parse);
     // An inline page has no page number and cannot have children.
-    let head = head.filter(|head| head.kind == PageKind::Leaf && head.number == 0);
+    let head = head.filter(|head| head.kind == BoltPageType::Leaf && head.number == 0);
     let what = "(inline bucket) is not a valid leaf page";
     let head = head.ok_or(BoltError::Damaged { page: 0, what })?;
     Ok(BoltPage {

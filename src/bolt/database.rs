@@ -1,8 +1,8 @@
 //! Page-level read access to a bbolt file.
 
 use super::error::BoltError;
-use super::meta::{META_BYTES, MetaPage, PAGE_SIZES};
-use super::page::{HEADER_BYTES, PageHeader, PageKind};
+use super::meta::{BoltMetaPage, META_BYTES, PAGE_SIZES};
+use super::page::{BoltPageHeader, BoltPageType, HEADER_BYTES};
 use bytes::Bytes;
 use std::io::{Read, Seek, SeekFrom};
 
@@ -14,7 +14,7 @@ const PAGE_BYTES_MAX: u64 = 1 << 30;
 #[derive(Debug)]
 pub struct BoltDatabase<F> {
     file: F,
-    meta: MetaPage,
+    meta: BoltMetaPage,
 }
 
 /// Location of a bucket's key-value pairs in a bbolt file.
@@ -31,7 +31,7 @@ pub enum BucketLocation {
 /// A branch or leaf page of a bbolt B+tree.
 #[derive(Clone, Debug)]
 pub(super) struct BoltPage {
-    pub(super) header: PageHeader,
+    pub(super) header: BoltPageHeader,
     /// The raw page, including its header.
     pub(super) bytes: Bytes,
 }
@@ -96,8 +96,8 @@ impl<F: Read + Seek> BoltDatabase<F> {
         self.file.read_exact(&mut bytes)?;
         let head = bytes
             .first_chunk::<HEADER_BYTES>()
-            .and_then(PageHeader::parse);
-        let parsed = head.filter(|head| head.kind != PageKind::Meta);
+            .and_then(BoltPageHeader::parse);
+        let parsed = head.filter(|head| head.kind != BoltPageType::Meta);
         let parsed = parsed.ok_or(damaged("is neither a branch nor a leaf"))?;
         if parsed.number != number {
             return Err(damaged("has a header that states a different page number"));
@@ -127,12 +127,12 @@ fn meta_at(
     file: &mut (impl Read + Seek),
     length: u64,
     offset: u64,
-) -> Result<Option<MetaPage>, BoltError> {
+) -> Result<Option<BoltMetaPage>, BoltError> {
     if offset + META_BYTES as u64 > length {
         return Ok(None);
     }
     file.seek(SeekFrom::Start(offset))?;
     let mut bytes = [0; META_BYTES];
     file.read_exact(&mut bytes)?;
-    Ok(MetaPage::parse(&bytes))
+    Ok(BoltMetaPage::parse(&bytes))
 }

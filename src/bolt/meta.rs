@@ -1,7 +1,7 @@
 //! The two meta pages at the start of a bbolt file. Commits write them alternately, so one stays valid if a write is
 //! torn.
 
-use super::page::{HEADER_BYTES, PageHeader, PageKind, read_u32, read_u64};
+use super::page::{BoltPageHeader, BoltPageType, HEADER_BYTES, read_u32, read_u64};
 
 /// Number of bytes that the header and the fields of a bbolt meta page occupy. The rest of the page is unused.
 pub(super) const META_BYTES: usize = HEADER_BYTES + 64;
@@ -26,7 +26,7 @@ pub(super) const PAGE_SIZES: [u64; 15] = {
 
 /// The decoded fields of a bbolt meta page.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct MetaPage {
+pub(super) struct BoltMetaPage {
     /// Page size in bytes.
     pub(super) page_size: u64,
     /// Page number of the root of the B+tree that lists the top-level buckets.
@@ -37,15 +37,15 @@ pub(super) struct MetaPage {
     pub(super) commit: u64,
 }
 
-impl MetaPage {
+impl BoltMetaPage {
     /// Parses a bbolt meta page from the first bytes of the page. Returns `None` if the bytes are not a valid meta
     /// page.
-    pub(super) fn parse(bytes: &[u8; META_BYTES]) -> Option<MetaPage> {
+    pub(super) fn parse(bytes: &[u8; META_BYTES]) -> Option<BoltMetaPage> {
         let fields = &bytes[HEADER_BYTES..];
         let is_valid = read_u32(fields, 0) == MAGIC
             && read_u32(fields, 4) == VERSION
             && read_u64(fields, 56) == checksum(&fields[..56]);
-        let meta = MetaPage {
+        let meta = BoltMetaPage {
             page_size: read_u32(fields, 8).into(),
             root: read_u64(fields, 16),
             pages: read_u64(fields, 40),
@@ -57,9 +57,9 @@ impl MetaPage {
     /// Encodes these fields as a complete bbolt meta page, padded to the page size. `number` is the page number to
     /// write into the header.
     pub(super) fn encode(&self, number: u64) -> Vec<u8> {
-        let head = PageHeader {
+        let head = BoltPageHeader {
             number,
-            kind: PageKind::Meta,
+            kind: BoltPageType::Meta,
             count: 0,
             overflow: 0,
         };

@@ -9,7 +9,7 @@ pub(super) const ELEMENT_BYTES: usize = 16;
 
 /// The type of a bbolt page, as stored in the flags of its header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum PageKind {
+pub(super) enum BoltPageType {
     Branch = 0x01,
     Leaf = 0x02,
     Meta = 0x04,
@@ -17,22 +17,22 @@ pub(super) enum PageKind {
 
 /// The header of a bbolt page.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct PageHeader {
+pub(super) struct BoltPageHeader {
     /// Page number of the page that this header belongs to.
     pub(super) number: u64,
-    pub(super) kind: PageKind,
+    pub(super) kind: BoltPageType,
     /// Number of elements in the page.
     pub(super) count: u16,
     /// Number of overflow pages that follow this page.
     pub(super) overflow: u32,
 }
 
-impl PageHeader {
+impl BoltPageHeader {
     /// Parses the header of a bbolt page. Returns `None` if the page is not a branch page, a leaf page or a meta page.
-    pub(super) fn parse(bytes: &[u8; HEADER_BYTES]) -> Option<PageHeader> {
+    pub(super) fn parse(bytes: &[u8; HEADER_BYTES]) -> Option<BoltPageHeader> {
         let flags = u16::from_le_bytes([bytes[8], bytes[9]]);
-        let mut kinds = [PageKind::Branch, PageKind::Leaf, PageKind::Meta].into_iter();
-        Some(PageHeader {
+        let mut kinds = [BoltPageType::Branch, BoltPageType::Leaf, BoltPageType::Meta].into_iter();
+        Some(BoltPageHeader {
             number: read_u64(bytes, 0),
             kind: kinds.find(|kind| *kind as u16 == flags)?,
             count: u16::from_le_bytes([bytes[10], bytes[11]]),
@@ -52,23 +52,23 @@ impl PageHeader {
 
 /// One element of a bbolt leaf page: a key and its value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct LeafElement<'a> {
+pub(super) struct BoltLeafElement<'a> {
     /// Whether the value of this element is a nested bucket rather than plain bytes.
     pub(super) bucket: bool,
     pub(super) key: &'a [u8],
     pub(super) value: &'a [u8],
 }
 
-impl LeafElement<'_> {
+impl BoltLeafElement<'_> {
     /// Parses the element with index `at` in the leaf page `page`. Returns `None` if the element lies outside the page
     /// or has unknown flags.
-    pub(super) fn parse(page: &[u8], at: usize) -> Option<LeafElement<'_>> {
+    pub(super) fn parse(page: &[u8], at: usize) -> Option<BoltLeafElement<'_>> {
         let from = page.get(HEADER_BYTES + at * ELEMENT_BYTES..)?;
         let element = from.first_chunk::<ELEMENT_BYTES>()?;
         let [flags, offset, key, value] = [0, 4, 8, 12].map(|at| read_u32(element, at) as usize);
         // The offset is relative to the element itself.
         let (key, rest) = from.get(offset..)?.split_at_checked(key)?;
-        Some(LeafElement {
+        Some(BoltLeafElement {
             bucket: match flags {
                 0 => false,
                 1 => true,

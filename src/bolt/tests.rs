@@ -88,7 +88,7 @@ proptest! {
 
     /// Reading a randomly corrupted file may return `Ok` or `Err`, but must neither panic nor hang.
     #[test]
-    fn corrupt_file_never_panics_or_hangs_the_reader(
+    fn reading_a_corrupt_bbolt_file_never_panics_or_hangs(
         changes in proptest::collection::vec((any::<prop::sample::Index>(), any::<u8>()), 1..8),
         cut in proptest::option::weighted(0.2, any::<prop::sample::Index>()),
     ) {
@@ -106,7 +106,7 @@ proptest! {
 }
 
 #[test]
-fn reader_uses_the_newer_of_two_valid_bbolt_meta_pages() {
+fn bbolt_reader_uses_the_newer_meta_page_if_both_are_valid() {
     let sample = sample();
     let whole = write_file(&sample, 1024);
     for torn in [0, 1024] {
@@ -133,7 +133,7 @@ fn reader_uses_the_newer_of_two_valid_bbolt_meta_pages() {
 }
 
 #[test]
-fn non_bbolt_or_truncated_file_is_rejected_with_reason() {
+fn error_says_whether_file_is_truncated_or_not_a_bbolt_database() {
     let file = write_file(&sample(), 1024);
     let error_text = |file: &[u8]| read(file).unwrap_err().to_string();
     for other in [&b""[..], b"SQLite format 3\0", &[0; 40000], &file[..70]] {
@@ -183,7 +183,7 @@ fn bbolt_page_tree_with_a_cycle_is_rejected() {
 }
 
 #[test]
-fn inline_bucket_is_readable_unless_truncated() {
+fn inline_bbolt_bucket_can_be_read_unless_its_page_is_truncated() {
     let page = inline_page(&[(b"a", b"1"), (b"b", b"2")]);
     let bucket = BucketLocation::Inline(page.clone().into());
     let file = write_file(&BTreeMap::new(), 1024);

@@ -4,8 +4,8 @@
 //! The two meta pages come first in the file, but they hold the page count and the root page, which are known only at
 //! the end. The caller therefore goes over the rows twice, the first time only to count the pages.
 
-use super::meta::MetaPage;
-use super::page::{ELEMENT_BYTES, HEADER_BYTES, PageHeader, PageKind};
+use super::meta::BoltMetaPage;
+use super::page::{BoltPageHeader, BoltPageType, ELEMENT_BYTES, HEADER_BYTES};
 
 /// Collects the finished pages of a bbolt file in an output buffer, and assigns a page number to each page.
 #[derive(Debug)]
@@ -40,7 +40,7 @@ impl PageWriter {
     /// Encodes the first two pages of a bbolt file, which are its meta pages. `count` is the total number of pages in
     /// the file. `root` is the page number of the root of the B+tree that lists the buckets.
     pub fn first_two(page_size: u64, root: u64, count: u64) -> Vec<u8> {
-        let meta = |commit| MetaPage {
+        let meta = |commit| BoltMetaPage {
             page_size,
             root,
             pages: count,
@@ -51,10 +51,10 @@ impl PageWriter {
 
     /// Encodes the contents of `node` as the next page of the file, and leaves `node` empty. Returns the page number of
     /// the encoded page.
-    fn push(&mut self, node: &mut PageBuilder) -> u64 {
+    fn push(&mut self, node: &mut BoltPageBuilder) -> u64 {
         let (number, begin) = (self.next, self.bytes.len());
         let pages = (node.length() as u64).div_ceil(self.page_size);
-        let head = PageHeader {
+        let head = BoltPageHeader {
             number,
             kind: node.kind,
             count: u16::try_from(node.elements.len())
@@ -82,12 +82,12 @@ impl PageWriter {
 #[derive(Debug)]
 pub struct TreeBuilder {
     /// The partly filled page at each level of the B+tree. The first item is the leaf level.
-    levels: Vec<PageBuilder>,
+    levels: Vec<BoltPageBuilder>,
 }
 
 impl Default for TreeBuilder {
     fn default() -> Self {
-        let levels = vec![PageBuilder::new(PageKind::Leaf)];
+        let levels = vec![BoltPageBuilder::new(BoltPageType::Leaf)];
         TreeBuilder { levels }
     }
 }
@@ -95,7 +95,7 @@ impl Default for TreeBuilder {
 impl TreeBuilder {
     /// Adds a key-value pair to the tree. `key` must be greater than all keys that were added before.
     pub fn row(&mut self, key: &[u8], value: &[u8], pages: &mut PageWriter) {
-        let payload = PageElementPayload::Value {
+        let payload = BoltElementContent::Value {
             bucket: false,
             length: length(value),
         };
@@ -107,7 +107,7 @@ impl TreeBuilder {
     pub fn bucket(&mut self, name: &[u8], root: u64, pages: &mut PageWriter) {
         // The root page is followed by the bucket's sequence number, which this writer leaves at 0.
         let value = [root.to_le_bytes(), [0; 8]].concat();
-        let payload = PageElementPayload::Value {
+        let payload = BoltElementContent::Value {
             bucket: true,
             length: length(&value),
         };
@@ -125,7 +125,7 @@ impl TreeBuilder {
             if level == self.levels.len() {
                 return page;
             }
-            self.add(level, &first, &[], PageElementPayload::Child(page), pages);
+            self.add(level, &first, &[], BoltElementContent::Child(page), pages);
         }
     }
 
@@ -134,11 +134,11 @@ impl TreeBuilder {
         level: usize,
         key: &[u8],
         value: &[u8],
-        payload: PageElementPayload,
+        payload: BoltElementContent,
         pages: &mut PageWriter,
     ) {
         if level == self.levels.len() {
-            self.levels.push(PageBuilder::new(PageKind::Branch));
+            self.levels.push(BoltPageBuilder::new(BoltPageType::Branch));
         }
         let node = &mut self.levels[level];
         let grown = node.length() + ELEMENT_BYTES + key.len() + value.len();
@@ -149,12 +149,12 @@ impl TreeBuilder {
                 level + 1,
                 &first,
                 &[],
-                PageElementPayload::Child(page),
+                BoltElementContent::Child(page),
                 pages,
             );
         }
         let node = &mut self.levels[level];
-        node.elements.push(PendingPageElement {
+        node.elements.push(UnwrittenBoltPageElement {
             offset: node.data.len(),
             key_len: length(key),
             payload,
@@ -166,16 +166,16 @@ impl TreeBuilder {
 
 /// A branch or leaf page of a bbolt B+tree, to which elements are still being added.
 #[derive(Debug)]
-struct PageBuilder {
-    kind: PageKind,
-    elements: Vec<PendingPageElement>,
+struct BoltPageBuilder {
+    kind: BoltPageType,
+    elements: Vec<UnwrittenBoltPageElement>,
     /// The keys and values of the page, concatenated. Each key is directly followed by its value.
     data: Vec<u8>,
 }
 
-impl PageBuilder {
-    fn new(kind: PageKind) -> PageBuilder {
-        PageBuilder {
+impl BoltPageBuilder {
+    fn new(kind: BoltPageType) -> BoltPageBuilder {
+        BoltPageBuilder {
             kind,
             elements: Vec::new(),
             data: Vec::new(),
@@ -194,20 +194,20 @@ impl PageBuilder {
 }
 
 #[derive(Debug)]
-struct PendingPageElement {
+struct UnwrittenBoltPageElement {
     /// Offset of this element's key in the `data` buffer of the page that is being built.
     offset: usize,
     key_len: u32,
-    payload: PageElementPayload,
+    payload: BoltElementContent,
 }
 
 #[derive(Debug)]
-enum PageElementPayload {
+enum BoltElementContent {
     Value { bucket: bool, length: u32 },
     Child(u64),
 }
 
-impl PendingPageElement {
+impl UnwrittenBoltPageElement {
     /// Encodes the fixed-size part of this bbolt page element. A page stores all its keys and values in one area, which
     /// follows the elements. `data_distance` is the number of bytes from the start of this element to the start of that
     /// area.
@@ -216,13 +216,13 @@ impl PendingPageElement {
             .expect("an offset within a page fits in u32");
         let [mut first, mut second] = [[0; 8]; 2];
         match self.payload {
-            PageElementPayload::Value { bucket, length } => {
+            BoltElementContent::Value { bucket, length } => {
                 first[..4].copy_from_slice(&u32::from(bucket).to_le_bytes());
                 first[4..].copy_from_slice(&position.to_le_bytes());
                 second[..4].copy_from_slice(&self.key_len.to_le_bytes());
                 second[4..].copy_from_slice(&length.to_le_bytes());
             }
-            PageElementPayload::Child(page) => {
+            BoltElementContent::Child(page) => {
                 first[..4].copy_from_slice(&position.to_le_bytes());
                 first[4..].copy_from_slice(&self.key_len.to_le_bytes());
                 second = page.to_le_bytes();

@@ -55,7 +55,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn cached_verify_agrees_with_bcrypt() {
+    fn cached_password_verification_gives_same_result_as_bcrypt() {
         madsim::runtime::Runtime::new().block_on(async {
             for password in ["", "alice-1", "with\0zero"] {
                 for _ in 0..2 {
@@ -71,7 +71,7 @@ mod tests {
     }
 
     #[test]
-    fn malformed_hash_is_an_error() {
+    fn verifying_against_a_malformed_bcrypt_hash_returns_an_error() {
         assert!(verify(b"alice-1", "$2b$04$short").is_err());
     }
 }

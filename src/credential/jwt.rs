@@ -14,12 +14,12 @@ use std::time::Duration;
 /// Signs and verifies JWTs. It holds the member's keys, the signing method and the lifetime of new tokens. Its `Debug`
 /// output does not contain the keys.
 pub struct Jwt {
-    method: SigningMethod,
+    method: JwtSigningMethod,
     ttl: Duration,
 }
 
 /// A JWT signing algorithm together with the keys for it. A member that only verifies tokens has no signing key.
-enum SigningMethod {
+enum JwtSigningMethod {
     Es512(Es512Keys),
     /// Any signing method other than ES512. These methods are implemented by the `jsonwebtoken` crate.
     Other {
@@ -56,9 +56,9 @@ impl Jwt {
         ttl: Duration,
     ) -> Result<Jwt, JwtError> {
         let method = if method == "ES512" {
-            SigningMethod::Es512(Es512Keys::read(private, public)?)
+            JwtSigningMethod::Es512(Es512Keys::read(private, public)?)
         } else {
-            SigningMethod::read(method, private, public)?
+            JwtSigningMethod::read(method, private, public)?
         };
         let jwt = Jwt { method, ttl };
         if jwt.can_sign() && !jwt.keys_match() {
@@ -75,8 +75,8 @@ impl Jwt {
     /// Whether this member has a key to sign JWTs.
     pub(crate) fn can_sign(&self) -> bool {
         match &self.method {
-            SigningMethod::Es512(keys) => keys.can_sign(),
-            SigningMethod::Other { signing, .. } => signing.is_some(),
+            JwtSigningMethod::Es512(keys) => keys.can_sign(),
+            JwtSigningMethod::Other { signing, .. } => signing.is_some(),
         }
     }
 
@@ -112,12 +112,12 @@ impl Jwt {
     }
 }
 
-impl SigningMethod {
+impl JwtSigningMethod {
     fn read(
         name: &str,
         private: Option<&[u8]>,
         public: Option<&[u8]>,
-    ) -> Result<SigningMethod, JwtError> {
+    ) -> Result<JwtSigningMethod, JwtError> {
         let algorithm = name.parse();
         let algorithm = algorithm.map_err(|_| JwtError::Method(name.to_owned()))?;
         let (signing, verifying) = match algorithm {
@@ -135,7 +135,7 @@ impl SigningMethod {
         validation.validate_exp = false;
         validation.validate_aud = false;
         validation.required_spec_claims.clear();
-        Ok(SigningMethod::Other {
+        Ok(JwtSigningMethod::Other {
             algorithm,
             signing,
             verifying,
@@ -145,8 +145,8 @@ impl SigningMethod {
 
     fn sign(&self, claims: &Value) -> Option<String> {
         match self {
-            SigningMethod::Es512(keys) => keys.sign(claims),
-            SigningMethod::Other {
+            JwtSigningMethod::Es512(keys) => keys.sign(claims),
+            JwtSigningMethod::Other {
                 algorithm, signing, ..
             } => jsonwebtoken::encode(&Header::new(*algorithm), claims, signing.as_ref()?).ok(),
         }
@@ -155,8 +155,8 @@ impl SigningMethod {
     /// Returns the claims of `token` if its signature is valid.
     fn verify(&self, token: &str) -> Option<Map<String, Value>> {
         match self {
-            SigningMethod::Es512(keys) => keys.verify(token),
-            SigningMethod::Other {
+            JwtSigningMethod::Es512(keys) => keys.verify(token),
+            JwtSigningMethod::Other {
                 verifying,
                 validation,
                 ..
@@ -182,8 +182,8 @@ impl fmt::Debug for Jwt {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let signs = if self.can_sign() { "signs" } else { "verifies" };
         match &self.method {
-            SigningMethod::Es512(_) => write!(f, "Jwt({signs} ES512)"),
-            SigningMethod::Other { algorithm, .. } => write!(f, "Jwt({signs} {algorithm:?})"),
+            JwtSigningMethod::Es512(_) => write!(f, "Jwt({signs} ES512)"),
+            JwtSigningMethod::Other { algorithm, .. } => write!(f, "Jwt({signs} {algorithm:?})"),
         }
     }
 }
@@ -212,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn jwt_yields_user_and_revision_until_it_expires() {
+    fn jwt_verifies_with_its_original_claims_until_it_expires() {
         let jwt = secret("HS256");
         let token = jwt.sign(&"alice".into(), 7, 100).unwrap();
         assert_eq!(jwt.verify(&token, 159), claims("alice", 7));
@@ -220,7 +220,7 @@ mod tests {
     }
 
     #[test]
-    fn jwt_with_wrong_method_wrong_secret_or_no_signature_is_rejected() {
+    fn jwt_without_a_valid_signature_is_rejected() {
         let token = secret("HS384").sign(&"alice".into(), 7, 0).unwrap();
         assert_eq!(secret("HS256").verify(&token, 0), None);
         let other = Jwt::new("HS384", Some(b"other"), None, TTL).unwrap();
@@ -239,7 +239,7 @@ mod tests {
     }
 
     #[test]
-    fn jwt_with_unusual_claims_is_accepted_but_not_with_invalid_or_missing_ones() {
+    fn jwt_is_accepted_only_if_its_claims_are_valid_and_complete() {
         let jwt = secret("HS256");
         for (body, expected) in [
             (json!({"username": "a", "revision": 3}), claims("a", 3)),
@@ -268,7 +268,7 @@ mod tests {
     }
 
     #[test]
-    fn invalid_jwt_signing_method_or_key_is_rejected_at_construction() {
+    fn jwt_setup_fails_if_the_algorithm_or_a_key_is_invalid() {
         let new = |method, private: Option<&'static [u8]>, public: Option<&'static [u8]>| {
             Jwt::new(method, private, public, TTL)
                 .unwrap_err()

@@ -202,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn every_jwt_signing_method_signs_and_verifies() {
+    fn tokens_can_be_signed_and_verified_with_every_jwt_algorithm() {
         let rsa = [key!("rsa.pub"), key!("rsa.crt")];
         for method in ["RS256", "RS384", "RS512", "PS256", "PS384", "PS512"] {
             check(method, key!("rsa.key"), &rsa);
@@ -223,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn unusable_jwt_key_is_rejected_with_the_reason() {
+    fn error_for_unusable_jwt_key_states_the_reason() {
         let error_for = |method, public| {
             let error_for = Jwt::new(method, None, public, Duration::from_secs(60));
             error_for.unwrap_err().to_string()
@@ -254,7 +254,7 @@ mod tests {
     }
 
     #[test]
-    fn mismatched_key_pair_and_wrong_private_key_type_are_rejected() {
+    fn jwt_private_key_must_match_the_public_key_and_the_algorithm() {
         let ttl = Duration::from_secs(60);
         let mixed = Jwt::new("RS256", key!("rsa.key"), key!("other.pub"), ttl);
         assert_eq!(mixed.unwrap_err(), JwtError::Mismatch);

@@ -11,8 +11,8 @@
 //! An unknown user and a wrong password produce the same error and take the same time.
 
 use super::jwt::Jwt;
-use super::passwords::{PasswordError, PasswordHasher, PlainPassword};
-use super::simple_token::TokenPrefix;
+use super::passwords::{PasswordHasher, PasswordHashingError, PlainPassword};
+use super::simple_token::SecretTokenPrefix;
 use crate::node::{Node, NodeError, ProposalOutcome, ReadView};
 use crate::observer::ObservedEvent;
 use crate::planted::{Bug, planted};
@@ -29,7 +29,7 @@ use tokio::time::Instant;
 const LOGIN_ATTEMPTS_MAX: usize = 8;
 
 /// Result of a successful login.
-pub(crate) struct LoginSuccess {
+pub(crate) struct SuccessfulLogin {
     /// The auth token in the form that the client uses. The token is secret, so it must not be passed to anything
     /// except that client.
     pub(crate) token: String,
@@ -49,18 +49,18 @@ pub(crate) enum LoginError {
     /// The password could not be verified, for example because the verification timed out. The password may still be
     /// correct.
     #[error(transparent)]
-    Password(#[from] PasswordError),
+    Password(#[from] PasswordHashingError),
     /// This member has only a public key, so it cannot sign a JWT.
     #[error("auth: token signing attempted with verify-only key")]
     VerifyOnly,
     /// The login was abandoned after [`LOGIN_ATTEMPTS_MAX`] attempts. During each attempt, a concurrent request changed
     /// the user's password.
     #[error("login gave up because the user's password changed during every attempt to verify it")]
-    Contended,
+    PasswordKeptChanging,
 }
 
 /// State of one login (an `Authenticate` request) while the member processes it.
-pub(crate) struct LoginAttempt<'a> {
+pub(crate) struct PendingLogin<'a> {
     /// The member that received the login request.
     pub(crate) node: &'a Node,
     /// The hasher that verifies the password on the member's worker threads.
@@ -75,31 +75,31 @@ pub(crate) struct LoginAttempt<'a> {
     pub(crate) password: PlainPassword,
     /// The request id that the client sent with the login call. The id is included in the events that the login reports
     /// to the member's `Observer` hook.
-    pub(crate) call: &'a str,
+    pub(crate) client_request_id: &'a str,
     /// Deadline after which the request fails with a timeout.
     pub(crate) deadline: Instant,
 }
 
-impl LoginAttempt<'_> {
+impl PendingLogin<'_> {
     /// Performs the login. If the user's credentials change while the password is being verified, for example through a
     /// password change, the login starts again from the beginning.
     ///
     /// # Errors
     /// Returns a [`LoginError`] if the login is rejected or cannot be completed.
-    pub(crate) async fn run(self) -> Result<LoginSuccess, LoginError> {
+    pub(crate) async fn run(self) -> Result<SuccessfulLogin, LoginError> {
         for _ in 0..LOGIN_ATTEMPTS_MAX {
             if let Some(login) = self.try_once().await? {
                 return Ok(login);
             }
         }
-        Err(LoginError::Contended)
+        Err(LoginError::PasswordKeptChanging)
     }
 
     /// Makes one attempt to log in. Returns `None` if the user's credentials were changed during the attempt. The login
     /// must then be retried.
-    async fn try_once(&self) -> Result<Option<LoginSuccess>, LoginError> {
+    async fn try_once(&self) -> Result<Option<SuccessfulLogin>, LoginError> {
         let view = self.current_view().await?;
-        let record = self.record(&view)?;
+        let record = self.look_up_user(&view)?;
         if record.as_ref().is_some_and(|record| record.no_password) {
             return Err(self.reject(&view, ApplyError::NoPasswordUser));
         }
@@ -124,7 +124,7 @@ impl LoginAttempt<'_> {
             return self.issue(epoch).await;
         }
         let view = self.current_view().await?;
-        if self.record(&view)?.map(|record| record.epoch) == epoch {
+        if self.look_up_user(&view)?.map(|record| record.epoch) == epoch {
             return Err(self.reject(&view, ApplyError::AuthFailed));
         }
         Ok(None)
@@ -134,7 +134,7 @@ impl LoginAttempt<'_> {
     ///
     /// `epoch` is the version number that the user's credentials had when the password was verified. Returns `None` if
     /// the credentials have a different version number by the time the entry is applied.
-    async fn issue(&self, epoch: u64) -> Result<Option<LoginSuccess>, LoginError> {
+    async fn issue(&self, epoch: u64) -> Result<Option<SuccessfulLogin>, LoginError> {
         if self.jwt.is_some_and(|jwt| !jwt.can_sign()) {
             return Err(LoginError::VerifyOnly);
         }
@@ -143,7 +143,7 @@ impl LoginAttempt<'_> {
             self.node.member_id(),
         )
         .await;
-        let prefix = TokenPrefix::generate();
+        let prefix = SecretTokenPrefix::generate();
         let request_id = self.node.next_request_id();
         let op = Op::Authenticate(Authenticate {
             user: self.user.clone(),
@@ -161,7 +161,7 @@ impl LoginAttempt<'_> {
             op,
         };
         self.node.observer().observe(ObservedEvent::Proposed {
-            call: self.call,
+            call: self.client_request_id,
             request_id,
         });
         let outcome = self.node.propose(command, self.deadline).await?;
@@ -174,12 +174,12 @@ impl LoginAttempt<'_> {
                     "the issued token must contain the prefix hash that the login proposed"
                 );
                 let token = prefix.token(key.index);
-                Ok(Some(LoginSuccess { token, outcome }))
+                Ok(Some(SuccessfulLogin { token, outcome }))
             }
             Ok(ApplyResponse::Admitted(revision)) => {
                 let sign = |jwt: &Jwt| jwt.sign(self.user, *revision, self.clock.unix_seconds());
                 let token = self.jwt.and_then(sign).ok_or(LoginError::VerifyOnly)?;
-                Ok(Some(LoginSuccess { token, outcome }))
+                Ok(Some(SuccessfulLogin { token, outcome }))
             }
             Ok(other) => unreachable!("unexpected response to an Authenticate entry: {other:?}"),
             Err(error) => Err(error.clone().into()),
@@ -197,7 +197,7 @@ impl LoginAttempt<'_> {
     /// Looks up the user who is logging in, and returns that user's password hash and the version number of the user's
     /// credentials. Both are read from `view`, a snapshot of the state. Returns `None` if the user does not exist, and
     /// an error if auth is disabled.
-    fn record(&self, view: &ReadView) -> Result<Option<LoginRecord>, LoginError> {
+    fn look_up_user(&self, view: &ReadView) -> Result<Option<LoginRecord>, LoginError> {
         if !view.state.auth_enabled() && !planted(Bug::DisableKeepsTokensB) {
             return Err(self.reject(view, ApplyError::AuthNotEnabled));
         }
@@ -209,7 +209,7 @@ impl LoginAttempt<'_> {
     fn reject(&self, view: &ReadView, error: ApplyError) -> LoginError {
         let index = view.state.meta().applied_index;
         self.node.observer().observe(ObservedEvent::Served {
-            call: self.call,
+            call: self.client_request_id,
             index,
         });
         LoginError::Refused(error)

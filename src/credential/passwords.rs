@@ -54,7 +54,7 @@ impl fmt::Debug for PlainPassword {
 
 /// Reason why hashing or verifying a password failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum PasswordError {
+pub(crate) enum PasswordHashingError {
     /// The password is longer than bcrypt's limit of 72 bytes.
     #[error("bcrypt: password length exceeds 72 bytes")]
     TooLong,
@@ -70,10 +70,10 @@ pub(crate) enum PasswordError {
     Worker(String),
 }
 
-impl PasswordError {
+impl PasswordHashingError {
     /// Whether the error is caused by the server rather than by the client's input.
     pub(crate) fn is_server_error(&self) -> bool {
-        !matches!(self, PasswordError::TooLong)
+        !matches!(self, PasswordHashingError::TooLong)
     }
 }
 
@@ -91,7 +91,7 @@ struct PasswordHasherInner {
     /// Dummy bcrypt hash for users who have no valid password hash. Their password is checked against this hash, so
     /// that the check takes as long as for any other user. The dummy hash is well-formed and has the configured cost,
     /// but no known password matches it.
-    decoy: String,
+    dummy_hash: String,
 }
 
 impl PasswordHasher {
@@ -106,7 +106,7 @@ impl PasswordHasher {
             shared: Arc::new(PasswordHasherInner {
                 cost,
                 workers: WorkerPool::new(workers),
-                decoy,
+                dummy_hash: decoy,
             }),
         }
     }
@@ -114,15 +114,15 @@ impl PasswordHasher {
     /// Computes the bcrypt hash of `password`, which is stored in place of the password.
     ///
     /// # Errors
-    /// Returns [`PasswordError::TooLong`] if the password is longer than 72 bytes, [`PasswordError::TooManyRequests`]
-    /// if too many requests are waiting, and [`PasswordError::Timeout`] if the hash is not ready by `deadline`.
+    /// Returns [`PasswordHashingError::TooLong`] if the password is longer than 72 bytes, [`PasswordHashingError::TooManyRequests`]
+    /// if too many requests are waiting, and [`PasswordHashingError::Timeout`] if the hash is not ready by `deadline`.
     pub(crate) async fn hash(
         &self,
         password: PlainPassword,
         deadline: Instant,
-    ) -> Result<PasswordHash, PasswordError> {
+    ) -> Result<PasswordHash, PasswordHashingError> {
         if password.is_too_long() {
-            return Err(PasswordError::TooLong);
+            return Err(PasswordHashingError::TooLong);
         }
         let cost = self.shared.cost;
         let hash = self
@@ -130,7 +130,7 @@ impl PasswordHasher {
             .workers
             .run(deadline, move || algorithm::hash(password.bytes(), cost))
             .await?;
-        let hash = hash.map_err(|error| PasswordError::Worker(error.to_string()))?;
+        let hash = hash.map_err(|error| PasswordHashingError::Worker(error.to_string()))?;
         Ok(PasswordHash(Bytes::from(hash.into_bytes())))
     }
 
@@ -141,17 +141,17 @@ impl PasswordHasher {
     /// password.
     ///
     /// # Errors
-    /// Returns [`PasswordError::TooManyRequests`] if too many requests are waiting, and [`PasswordError::Timeout`] if
+    /// Returns [`PasswordHashingError::TooManyRequests`] if too many requests are waiting, and [`PasswordHashingError::Timeout`] if
     /// the check is not done by `deadline`.
     pub(crate) async fn matches(
         &self,
         password: PlainPassword,
         hash: Option<&PasswordHash>,
         deadline: Instant,
-    ) -> Result<bool, PasswordError> {
+    ) -> Result<bool, PasswordHashingError> {
         let stored = hash.and_then(valid_bcrypt_hash);
         let possible = stored.is_some() && !password.is_too_long();
-        let against = stored.unwrap_or_else(|| self.shared.decoy.clone());
+        let against = stored.unwrap_or_else(|| self.shared.dummy_hash.clone());
         let equal = self
             .shared
             .workers
@@ -159,17 +159,17 @@ impl PasswordHasher {
                 algorithm::verify(password.bytes(), &against)
             })
             .await?;
-        let equal = equal.map_err(|error| PasswordError::Worker(error.to_string()))?;
+        let equal = equal.map_err(|error| PasswordHashingError::Worker(error.to_string()))?;
         Ok(equal && possible)
     }
 }
 
-impl From<WorkerPoolError> for PasswordError {
-    fn from(error: WorkerPoolError) -> PasswordError {
+impl From<WorkerPoolError> for PasswordHashingError {
+    fn from(error: WorkerPoolError) -> PasswordHashingError {
         match error {
-            WorkerPoolError::TooMany => PasswordError::TooManyRequests,
-            WorkerPoolError::Timeout => PasswordError::Timeout,
-            WorkerPoolError::Died(cause) => PasswordError::Worker(cause),
+            WorkerPoolError::TooMany => PasswordHashingError::TooManyRequests,
+            WorkerPoolError::Timeout => PasswordHashingError::Timeout,
+            WorkerPoolError::Died(cause) => PasswordHashingError::Worker(cause),
         }
     }
 }
@@ -218,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn hash_matches_only_its_own_password() {
+    fn password_hash_matches_only_the_password_it_was_made_from() {
         block_on(async {
             let passwords = PasswordHasher::new(4, 2);
             for (set, presented, expected) in [
@@ -238,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn no_password_matches_a_missing_or_invalid_hash() {
+    fn password_check_fails_if_the_stored_hash_is_missing_or_invalid() {
         block_on(async {
             let passwords = PasswordHasher::new(4, 2);
             assert_eq!(
@@ -262,9 +262,9 @@ mod tests {
     }
 
     #[test]
-    fn dummy_hash_for_unknown_users_has_the_configured_bcrypt_cost() {
+    fn dummy_password_hash_uses_the_configured_bcrypt_cost() {
         let passwords = PasswordHasher::new(4, 1);
-        let parts: bcrypt::HashParts = passwords.shared.decoy.parse().unwrap();
+        let parts: bcrypt::HashParts = passwords.shared.dummy_hash.parse().unwrap();
         assert_eq!(parts.get_cost(), 4);
     }
 
@@ -302,7 +302,7 @@ mod tests {
             let longer = "x".repeat(73);
             assert_eq!(
                 passwords.hash(secret(&longer), deadline()).await,
-                Err(PasswordError::TooLong)
+                Err(PasswordHashingError::TooLong)
             );
             assert_eq!(
                 passwords

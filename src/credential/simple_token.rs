@@ -21,11 +21,11 @@ const UNBIASED_LIMIT: u8 = 208;
 
 /// The secret random part of a simple token. The `Debug` output is redacted.
 #[derive(Clone)]
-pub(crate) struct TokenPrefix(String);
+pub(crate) struct SecretTokenPrefix(String);
 
-impl TokenPrefix {
+impl SecretTokenPrefix {
     /// Generates the random letters of a new simple token, using the operating system's random number generator.
-    pub(crate) fn generate() -> TokenPrefix {
+    pub(crate) fn generate() -> SecretTokenPrefix {
         let mut letters = String::with_capacity(PREFIX_LETTERS);
         while letters.len() < PREFIX_LETTERS {
             for byte in random_bytes::<32>() {
@@ -34,7 +34,7 @@ impl TokenPrefix {
                 }
             }
         }
-        TokenPrefix(letters)
+        SecretTokenPrefix(letters)
     }
 
     /// Returns the SHA-256 hash of the token prefix, which is the secret random part of a simple token. The raft log
@@ -50,7 +50,7 @@ impl TokenPrefix {
     }
 }
 
-impl fmt::Debug for TokenPrefix {
+impl fmt::Debug for SecretTokenPrefix {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Prefix(redacted)")
     }
@@ -83,8 +83,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn generated_simple_token_parses_to_its_prefix_hash_and_log_index() {
-        let prefix = TokenPrefix::generate();
+    fn parsing_a_simple_token_returns_its_hash_and_log_index() {
+        let prefix = SecretTokenPrefix::generate();
         let text = prefix.token(7);
         assert_eq!(text.len(), PREFIX_LETTERS + 2);
         assert!(
@@ -99,11 +99,11 @@ mod tests {
                 prefix_hash: prefix.hash()
             })
         );
-        assert_ne!(prefix.hash(), TokenPrefix::generate().hash());
+        assert_ne!(prefix.hash(), SecretTokenPrefix::generate().hash());
     }
 
     #[test]
-    fn simple_token_needs_exactly_one_dot_before_a_decimal_index() {
+    fn simple_token_must_be_a_prefix_a_dot_and_a_decimal_index() {
         for text in [
             "",
             "abc",
@@ -129,7 +129,10 @@ mod tests {
     }
 
     #[test]
-    fn token_prefix_is_redacted_in_debug_output() {
-        assert_eq!(format!("{:?}", TokenPrefix::generate()), "Prefix(redacted)");
+    fn secret_part_of_token_is_redacted_in_debug_output() {
+        assert_eq!(
+            format!("{:?}", SecretTokenPrefix::generate()),
+            "Prefix(redacted)"
+        );
     }
 }

@@ -10,7 +10,7 @@ mod observer;
 #[cfg(simulated)]
 pub use observer::watch;
 pub use observer::{MessageInfo, MessageObserver};
-pub(crate) use observer::{ObservedMessageId, ObservedStream, PeerRpcId, sent};
+pub(crate) use observer::{RaftMessageRpcId, TrackedRaftMessageId, TrackedRaftMessageStream, sent};
 
 use std::time::Duration;
 

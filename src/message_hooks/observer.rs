@@ -38,7 +38,7 @@ pub struct MessageInfo {
 /// Identifies an RPC that carries a single raft message to a peer. Most raft messages do not get an RPC of their own,
 /// but travel on a long-lived stream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum PeerRpcId {
+pub(crate) enum RaftMessageRpcId {
     /// An RPC that forwards a batch of proposals to the leader. The field is the request id of the first proposal in
     /// the batch.
     Proposal(u64),
@@ -65,7 +65,7 @@ pub trait MessageObserver {
     not(simulated),
     allow(dead_code, reason = "only simulation builds have a message observer")
 )]
-struct MessageTracker {
+struct RaftMessageTracker {
     observer: Box<dyn MessageObserver>,
     /// Ids of the raft messages that are in flight, with one queue for each stream between two members. Each queue
     /// lists the ids in the order in which the messages will arrive.
@@ -75,19 +75,19 @@ struct MessageTracker {
     latest_streams: BTreeMap<(u64, u64, u8), usize>,
     /// Ids of the raft messages that are in flight as separate RPCs. The key is the member id of the receiver and the
     /// id of the RPC.
-    rpcs: BTreeMap<(u64, PeerRpcId), u64>,
+    rpcs: BTreeMap<(u64, RaftMessageRpcId), u64>,
 }
 
 #[cfg(simulated)]
 thread_local! {
-    static TRACKER: RefCell<Option<MessageTracker>> = const { RefCell::new(None) };
+    static TRACKER: RefCell<Option<RaftMessageTracker>> = const { RefCell::new(None) };
 }
 
 /// Installs an observer that is notified of every raft message in the simulation that runs on the current thread.
 /// Passing `None` removes the observer.
 #[cfg(simulated)]
 pub fn watch(observer: Option<Box<dyn MessageObserver>>) {
-    TRACKER.set(observer.map(|observer| MessageTracker {
+    TRACKER.set(observer.map(|observer| RaftMessageTracker {
         observer,
         streams: Vec::new(),
         latest_streams: BTreeMap::new(),
@@ -96,38 +96,38 @@ pub fn watch(observer: Option<Box<dyn MessageObserver>>) {
 }
 
 #[cfg(simulated)]
-fn with_tracker<T>(f: impl FnOnce(&mut MessageTracker) -> T) -> Option<T> {
+fn with_tracker<T>(f: impl FnOnce(&mut RaftMessageTracker) -> T) -> Option<T> {
     TRACKER.with_borrow_mut(|tracker| tracker.as_mut().map(f))
 }
 
 #[cfg(not(simulated))]
 #[inline(always)]
-fn with_tracker<T>(_look: impl FnOnce(&mut MessageTracker) -> T) -> Option<T> {
+fn with_tracker<T>(_look: impl FnOnce(&mut RaftMessageTracker) -> T) -> Option<T> {
     None
 }
 
 /// Id that the simulator's message observer assigned to a raft message. The inner value is `None` if no observer is
 /// installed.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct ObservedMessageId(Option<u64>);
+pub(crate) struct TrackedRaftMessageId(Option<u64>);
 
 /// Reports to the simulator's message observer that a member is sending a raft message. `fate` says whether the message
 /// is sent normally, dropped, delayed or duplicated. Returns the id that the observer has assigned to the message.
-pub(crate) fn sent(fate: MessageFate, info: impl FnOnce() -> MessageInfo) -> ObservedMessageId {
-    ObservedMessageId(with_tracker(|tracker| tracker.observer.sent(info(), fate)))
+pub(crate) fn sent(fate: MessageFate, info: impl FnOnce() -> MessageInfo) -> TrackedRaftMessageId {
+    TrackedRaftMessageId(with_tracker(|tracker| tracker.observer.sent(info(), fate)))
 }
 
-impl ObservedMessageId {
+impl TrackedRaftMessageId {
     /// Records that this raft message is sent to member `to` in an RPC of its own, identified by `call`, rather than on
     /// a stream.
-    pub(crate) fn sent_as_rpc(self, to: u64, call: PeerRpcId) {
+    pub(crate) fn sent_as_rpc(self, to: u64, call: RaftMessageRpcId) {
         if let Some(number) = self.0 {
             with_tracker(|tracker| tracker.rpcs.insert((to, call), number));
         }
     }
 }
 
-impl PeerRpcId {
+impl RaftMessageRpcId {
     /// Reports to the simulator's message observer that member `to` has received the whole of this RPC.
     pub(crate) fn arrived(self, to: u64) {
         with_tracker(|tracker| {
@@ -142,13 +142,13 @@ impl PeerRpcId {
 /// the messages in the order in which they are sent. That is enough to identify each message on arrival, because a
 /// stream neither reorders nor skips messages.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct ObservedStream(Option<usize>);
+pub(crate) struct TrackedRaftMessageStream(Option<usize>);
 
-impl ObservedStream {
+impl TrackedRaftMessageStream {
     /// Registers a new stream of raft messages from member `from` to member `to`. Returns a handle with which the
     /// sender records each message that it sends on the stream.
-    pub(crate) fn open(from: u64, to: u64, connection: u8) -> ObservedStream {
-        ObservedStream(with_tracker(|tracker| {
+    pub(crate) fn open(from: u64, to: u64, connection: u8) -> TrackedRaftMessageStream {
+        TrackedRaftMessageStream(with_tracker(|tracker| {
             tracker.streams.push(VecDeque::new());
             let stream = tracker.streams.len() - 1;
             tracker
@@ -163,15 +163,15 @@ impl ObservedStream {
     ///
     /// The newest stream is always the correct one. A sender opens only one stream at a time, and it sends messages on
     /// a stream only after the receiver has responded on that stream.
-    pub(crate) fn newest(from: u64, to: u64, connection: u8) -> ObservedStream {
-        ObservedStream(
+    pub(crate) fn newest(from: u64, to: u64, connection: u8) -> TrackedRaftMessageStream {
+        TrackedRaftMessageStream(
             with_tracker(|tracker| tracker.latest_streams.get(&(from, to, connection)).copied())
                 .flatten(),
         )
     }
 
     /// Records that the raft message `id` is the next message that is sent on this stream.
-    pub(crate) fn put(self, id: ObservedMessageId) {
+    pub(crate) fn record_sent(self, id: TrackedRaftMessageId) {
         if let (Some(stream), Some(number)) = (self.0, id.0) {
             with_tracker(|tracker| tracker.streams[stream].push_back(number));
         }
@@ -180,7 +180,7 @@ impl ObservedStream {
     /// Records that the receiving member has read the next `messages` raft messages from this stream, and stops
     /// tracking them. `arrived` is true if the member accepted the messages. In that case, their arrival is reported to
     /// the simulator's message observer.
-    pub(crate) fn take(self, messages: usize, arrived: bool) {
+    pub(crate) fn record_received(self, messages: usize, arrived: bool) {
         let Some(stream) = self.0 else { return };
         with_tracker(|tracker| {
             let waiting = &mut tracker.streams[stream];

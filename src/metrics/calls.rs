@@ -1,6 +1,6 @@
 //! Metrics of gRPC calls, by method and status code.
 
-use super::histogram::CALL;
+use super::histogram::GRPC_CALL_BUCKETS;
 use super::{Counter, Histogram};
 use crate::platform::Clock;
 use std::sync::Arc;
@@ -33,7 +33,7 @@ const DEADLINE_EXCEEDED: usize = 4;
 
 /// Streaming type of a gRPC method.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum RpcKind {
+pub(crate) enum GrpcStreamingType {
     /// A method that takes one request and returns one response.
     Unary,
     /// A method that takes one request and returns a stream of responses.
@@ -42,19 +42,19 @@ pub(crate) enum RpcKind {
     BidiStream,
 }
 
-impl RpcKind {
+impl GrpcStreamingType {
     /// Returns the name of this streaming type, such as `unary`. The name is the value of the `grpc_type` label in the
     /// metrics.
     pub(crate) fn name(self) -> &'static str {
         match self {
-            RpcKind::Unary => "unary",
-            RpcKind::ServerStream => "server_stream",
-            RpcKind::BidiStream => "bidi_stream",
+            GrpcStreamingType::Unary => "unary",
+            GrpcStreamingType::ServerStream => "server_stream",
+            GrpcStreamingType::BidiStream => "bidi_stream",
         }
     }
 }
 
-use RpcKind::{BidiStream, ServerStream, Unary};
+use GrpcStreamingType::{BidiStream, ServerStream, Unary};
 
 const KV: &str = "etcdserverpb.KV";
 const WATCH: &str = "etcdserverpb.Watch";
@@ -67,7 +67,7 @@ const ELECTION: &str = "v3electionpb.Election";
 const HEALTH: &str = "grpc.health.v1.Health";
 
 /// All gRPC methods that clients can call, as (service, method, streaming type).
-pub(crate) const METHODS: [(&str, &str, RpcKind); 51] = [
+pub(crate) const METHODS: [(&str, &str, GrpcStreamingType); 51] = [
     (KV, "Range", Unary),
     (KV, "RangeStream", ServerStream),
     (KV, "Put", Unary),
@@ -123,19 +123,19 @@ pub(crate) const METHODS: [(&str, &str, RpcKind); 51] = [
 
 /// Identifies a gRPC method by its index in [`METHODS`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct RpcMethod(usize);
+pub(crate) struct GrpcMethodId(usize);
 
-impl RpcMethod {
+impl GrpcMethodId {
     /// Looks up a gRPC method by its service name and method name. Call this function when defining a constant. A
     /// method that is missing from [`METHODS`] then causes a compile error instead of a panic at run time.
     ///
     /// # Panics
     /// Panics if [`METHODS`] does not contain the method.
-    pub(crate) const fn of(service: &str, method: &str) -> RpcMethod {
+    pub(crate) const fn of(service: &str, method: &str) -> GrpcMethodId {
         let mut index = 0;
         while index < METHODS.len() {
             if const_str_eq(METHODS[index].0, service) && const_str_eq(METHODS[index].1, method) {
-                return RpcMethod(index);
+                return GrpcMethodId(index);
             }
             index += 1;
         }
@@ -158,14 +158,14 @@ const fn const_str_eq(one: &str, other: &str) -> bool {
 pub(crate) struct RpcMetrics {
     clock: Clock,
     /// Call counters, with one item for each gRPC method in [`METHODS`].
-    counts: Box<[RpcCounts]>,
+    counts: Box<[GrpcMethodCallCounts]>,
     /// One histogram of call durations for each gRPC method in [`METHODS`]. It is `None` if the server is configured
     /// not to measure call durations.
     latencies: Option<Box<[Histogram]>>,
 }
 
 #[derive(Debug, Default)]
-struct RpcCounts {
+struct GrpcMethodCallCounts {
     started: Counter,
     /// Number of finished calls for each gRPC status code. The array is indexed by the numeric code.
     handled: [Counter; CODES.len()],
@@ -176,8 +176,12 @@ impl RpcMetrics {
         let rows = 0..METHODS.len();
         RpcMetrics {
             clock,
-            counts: rows.clone().map(|_| RpcCounts::default()).collect(),
-            latencies: are_timed.then(|| rows.map(|_| Histogram::new(&CALL)).collect()),
+            counts: rows
+                .clone()
+                .map(|_| GrpcMethodCallCounts::default())
+                .collect(),
+            latencies: are_timed
+                .then(|| rows.map(|_| Histogram::new(&GRPC_CALL_BUCKETS)).collect()),
         }
     }
 
@@ -185,7 +189,7 @@ impl RpcMetrics {
     /// that the client set for the call, if any.
     pub(crate) fn begin(
         self: &Arc<Self>,
-        method: RpcMethod,
+        method: GrpcMethodId,
         limit: Option<Duration>,
     ) -> RpcMetricsGuard {
         self.counts[method.0].started.add(1);
@@ -222,7 +226,7 @@ impl RpcMetrics {
 /// out instead.
 pub(crate) struct RpcMetricsGuard {
     calls: Arc<RpcMetrics>,
-    method: RpcMethod,
+    method: GrpcMethodId,
     began: Duration,
     limit: Option<Duration>,
     is_ended: bool,
@@ -299,15 +303,15 @@ mod tests {
         assert_eq!(rows.collect::<Vec<_>>(), expected);
     }
 
-    fn handled(calls: &RpcMetrics, method: RpcMethod) -> Vec<(&'static str, u64)> {
+    fn handled(calls: &RpcMetrics, method: GrpcMethodId) -> Vec<(&'static str, u64)> {
         let counts = calls.handled().nth(method.0).unwrap();
         let counts = CODES.into_iter().zip(counts);
         counts.filter(|(_, count)| *count > 0).collect()
     }
 
     #[test]
-    fn metrics_record_each_grpc_call_once_under_its_status_code() {
-        const PUT: RpcMethod = RpcMethod::of("etcdserverpb.KV", "Put");
+    fn each_grpc_call_is_counted_once_under_its_status_code() {
+        const PUT: GrpcMethodId = GrpcMethodId::of("etcdserverpb.KV", "Put");
         let calls = Arc::new(RpcMetrics::new(Clock::system(), true));
         calls.begin(PUT, None).end(0);
         calls.begin(PUT, None).end(16);

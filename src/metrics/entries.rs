@@ -2,11 +2,11 @@
 //! that serves them.
 
 use super::Counter;
-use super::v2::V2Counts;
+use super::v2::V2OperationCounters;
 use crate::state::{AppliedEntry, ApplyResponse, Op, StoreWrite, TxnOpResponse, TxnResponse};
 
 #[derive(Debug, Default)]
-pub(crate) struct OperationMetrics {
+pub(crate) struct KeyAndLeaseOperationMetrics {
     pub(crate) ranges: Counter,
     pub(crate) puts: Counter,
     pub(crate) deletions: Counter,
@@ -19,10 +19,10 @@ pub(crate) struct OperationMetrics {
     pub(crate) leases_renewed: Counter,
     /// Number of leases that this member revoked because they had expired. Only the leader revokes expired leases.
     pub(crate) leases_expired: Counter,
-    pub(crate) v2: V2Counts,
+    pub(crate) v2: V2OperationCounters,
 }
 
-impl OperationMetrics {
+impl KeyAndLeaseOperationMetrics {
     /// Updates the counters of key and lease operations after a log entry has been applied. The closure `is_own`
     /// returns true if this member proposed the entry.
     pub(crate) fn applied(&self, op: &Op, applied: &AppliedEntry, is_own: impl FnOnce() -> bool) {

@@ -5,16 +5,16 @@ use std::time::Duration;
 
 /// Bucket bounds of the histograms of disk latency, which measure syncs of the write-ahead log (WAL) and commits of the
 /// store. They range from 1 ms to 8 s.
-pub(super) const DISK: [Duration; 14] = doubling(1_000_000);
+pub(super) const DISK_BUCKETS: [Duration; 14] = doubling(1_000_000);
 
 /// Bucket bounds of the histogram of round-trip times to a peer. They range from 0.1 ms to 3 s.
-pub(super) const ROUND_TRIP: [Duration; 16] = doubling(100_000);
+pub(super) const ROUND_TRIP_BUCKETS: [Duration; 16] = doubling(100_000);
 
 /// Bucket bounds of the histogram of the time that it takes to receive a raft snapshot. They range from 0.1 s to 51 s.
-pub(super) const SNAPSHOT: [Duration; 10] = doubling(100_000_000);
+pub(super) const SNAPSHOT_BUCKETS: [Duration; 10] = doubling(100_000_000);
 
 /// Bucket bounds of the histogram of gRPC call durations. They range from 5 ms to 10 s.
-pub(super) const CALL: [Duration; 11] = [
+pub(super) const GRPC_CALL_BUCKETS: [Duration; 11] = [
     Duration::from_millis(5),
     Duration::from_millis(10),
     Duration::from_millis(25),
@@ -93,7 +93,7 @@ mod tests {
 
     #[test]
     fn histogram_bucket_upper_bound_is_inclusive() {
-        let histogram = Histogram::new(&CALL);
+        let histogram = Histogram::new(&GRPC_CALL_BUCKETS);
         for millis in [5, 6, 10_000, 10_001] {
             histogram.observe(Duration::from_millis(millis));
         }
@@ -104,9 +104,9 @@ mod tests {
     }
 
     #[test]
-    fn exponential_histogram_buckets_end_at_expected_bounds() {
-        assert_eq!(DISK[13], Duration::from_millis(8_192));
-        assert_eq!(ROUND_TRIP[15], Duration::from_micros(3_276_800));
-        assert_eq!(SNAPSHOT[9], Duration::from_millis(51_200));
+    fn last_bucket_of_each_exponential_histogram_has_the_expected_bound() {
+        assert_eq!(DISK_BUCKETS[13], Duration::from_millis(8_192));
+        assert_eq!(ROUND_TRIP_BUCKETS[15], Duration::from_micros(3_276_800));
+        assert_eq!(SNAPSHOT_BUCKETS[9], Duration::from_millis(51_200));
     }
 }

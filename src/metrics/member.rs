@@ -1,7 +1,7 @@
 //! Metrics of the node: raft, disk, applied entries and watches.
 
-use super::entries::OperationMetrics;
-use super::histogram::{DISK, SNAPSHOT};
+use super::entries::KeyAndLeaseOperationMetrics;
+use super::histogram::{DISK_BUCKETS, SNAPSHOT_BUCKETS};
 use super::peers::PeerMetricsRegistry;
 use super::{Counter, Histogram};
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
@@ -29,7 +29,7 @@ pub(crate) struct MemberMetrics {
     pub(crate) failed_reads: Counter,
     /// Number of heartbeats dropped because the send queue to a follower was full.
     pub(crate) lost_heartbeats: Counter,
-    pub(crate) entries: OperationMetrics,
+    pub(crate) entries: KeyAndLeaseOperationMetrics,
     /// Number of watch events that were sent to clients.
     pub(crate) events: Counter,
     pub(crate) peers: PeerMetricsRegistry,
@@ -38,9 +38,9 @@ pub(crate) struct MemberMetrics {
 impl Default for MemberMetrics {
     fn default() -> MemberMetrics {
         MemberMetrics {
-            journal_syncs: Histogram::new(&DISK),
-            store_commits: Histogram::new(&DISK),
-            snapshots: Histogram::new(&SNAPSHOT),
+            journal_syncs: Histogram::new(&DISK_BUCKETS),
+            store_commits: Histogram::new(&DISK_BUCKETS),
+            snapshots: Histogram::new(&SNAPSHOT_BUCKETS),
             leader_changes: Counter::default(),
             leader_since: AtomicI64::new(0),
             committed: Counter::default(),
@@ -49,7 +49,7 @@ impl Default for MemberMetrics {
             slow_reads: Counter::default(),
             failed_reads: Counter::default(),
             lost_heartbeats: Counter::default(),
-            entries: OperationMetrics::default(),
+            entries: KeyAndLeaseOperationMetrics::default(),
             events: Counter::default(),
             peers: PeerMetricsRegistry::default(),
         }
@@ -111,7 +111,7 @@ mod tests {
     use super::ProposalMetrics;
 
     #[test]
-    fn proposal_abandoned_before_its_result_increments_failure_metric() {
+    fn abandoned_proposal_is_counted_as_failed_in_metrics() {
         let proposals = ProposalMetrics::default();
         let (one, other) = (proposals.begin(), proposals.begin());
         assert_eq!((proposals.pending(), proposals.failed()), (2, 0));

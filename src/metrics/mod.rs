@@ -1,5 +1,5 @@
 //! Metrics of one member. Any task can update them concurrently without locking, allocating or waiting. They are not
-//! global, because a simulation runs several members in one process. [`MetricsPage`] renders them in the Prometheus text
+//! global, because a simulation runs several members in one process. [`MetricsResponse`] renders them in the Prometheus text
 //! format, and `docs/metrics.md` lists their names.
 
 mod calls;
@@ -13,10 +13,10 @@ mod page;
 mod peers;
 mod v2;
 
-pub(crate) use calls::{CODES, METHODS, RpcMethod, RpcMetrics, RpcMetricsGuard};
+pub(crate) use calls::{CODES, GrpcMethodId, METHODS, RpcMetrics, RpcMetricsGuard};
 pub(crate) use checks::{HealthCheckMetrics, HealthCheckResults};
 pub(crate) use counter::Counter;
 pub(crate) use histogram::Histogram;
 pub(crate) use member::MemberMetrics;
-pub(crate) use page::{MetricsPage, labels};
+pub(crate) use page::{MetricsResponse, labels};
 pub(crate) use peers::PeerMetrics;

@@ -23,9 +23,9 @@ pub(crate) fn labels<const N: usize>(pairs: [(&str, &str); N]) -> MetricLabels {
 
 /// The set of Prometheus metrics that makes up one response to `/metrics`.
 #[derive(Default)]
-pub(crate) struct MetricsPage(Vec<MetricFamily>);
+pub(crate) struct MetricsResponse(Vec<MetricFamily>);
 
-impl MetricsPage {
+impl MetricsResponse {
     /// Adds a counter metric that has a single value and no labels. The value of a counter never decreases, except when
     /// the member restarts.
     pub(crate) fn counter(&mut self, name: &str, help: &str, value: u64) {
@@ -148,11 +148,11 @@ fn seconds(time: Duration) -> f64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::metrics::histogram::CALL;
+    use crate::metrics::histogram::GRPC_CALL_BUCKETS;
 
     #[test]
-    fn metric_names_are_written_unchanged() {
-        let mut page = MetricsPage::default();
+    fn metric_names_are_not_rewritten_to_follow_prometheus_conventions() {
+        let mut page = MetricsResponse::default();
         page.gauge("x_applied_total", "Applied.", 7.0);
         page.counter("x_health_success", "Good checks.", 2);
         page.gauges("x_nothing", "Nothing.", []);
@@ -165,9 +165,9 @@ mod tests {
 
     #[test]
     fn histogram_bucket_bounds_are_formatted_as_in_etcd() {
-        let histogram = Histogram::new(&CALL);
+        let histogram = Histogram::new(&GRPC_CALL_BUCKETS);
         histogram.observe(Duration::from_millis(2_000));
-        let mut page = MetricsPage::default();
+        let mut page = MetricsResponse::default();
         page.histograms("x_seconds", "X.", [(MetricLabels::new(), &histogram)]);
         let text = page.text();
         for line in [

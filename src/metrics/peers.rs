@@ -1,6 +1,6 @@
 //! Metrics of the traffic to and from each peer.
 
-use super::histogram::ROUND_TRIP;
+use super::histogram::ROUND_TRIP_BUCKETS;
 use super::latency::LatencyStats;
 use super::{Counter, Histogram};
 use std::collections::BTreeMap;
@@ -35,7 +35,7 @@ impl PeerMetrics {
             sent: Counter::default(),
             received: Counter::default(),
             lost: Counter::default(),
-            round_trips: Histogram::new(&ROUND_TRIP),
+            round_trips: Histogram::new(&ROUND_TRIP_BUCKETS),
             latency: LatencyStats::default(),
             appends_sent: Counter::default(),
             appends_received: Counter::default(),

@@ -7,22 +7,22 @@ use crate::state::{AppliedEntry, ApplyResponse, StoreWrite};
 use std::sync::atomic::{AtomicU64, Ordering};
 
 #[derive(Debug, Default)]
-pub(crate) struct V2Counts {
-    pub(crate) reads: OutcomeCounts,
-    /// Success and failure counts for each kind of v2 write. The array has the same order as `CHANGES`.
-    changes: [OutcomeCounts; 6],
+pub(crate) struct V2OperationCounters {
+    pub(crate) reads: SuccessAndFailureCounts,
+    /// Success and failure counts for each kind of v2 write. The array has the same order as `WRITE_KINDS`.
+    changes: [SuccessAndFailureCounts; 6],
     expired: Counter,
     watches: AtomicU64,
 }
 
 /// Success and failure counts of one kind of v2 operation.
 #[derive(Debug, Default)]
-pub(crate) struct OutcomeCounts {
+pub(crate) struct SuccessAndFailureCounts {
     succeeded: Counter,
     failed: Counter,
 }
 
-impl OutcomeCounts {
+impl SuccessAndFailureCounts {
     pub(crate) fn count(&self, succeeded: bool) {
         match succeeded {
             true => self.succeeded.add(1),
@@ -33,7 +33,7 @@ impl OutcomeCounts {
 
 /// The kinds of write in the v2 API. Each kind is paired with the name prefix of its counters in etcd's statistics. For
 /// example, the prefix `sets` gives the counters `setsSuccess` and `setsFail`.
-const CHANGES: [(V2EventAction, &str); 6] = [
+const WRITE_KINDS: [(V2EventAction, &str); 6] = [
     (V2EventAction::Set, "sets"),
     (V2EventAction::Delete, "delete"),
     (V2EventAction::Update, "update"),
@@ -42,7 +42,7 @@ const CHANGES: [(V2EventAction, &str); 6] = [
     (V2EventAction::CompareAndDelete, "compareAndDelete"),
 ];
 
-impl V2Counts {
+impl V2OperationCounters {
     /// Updates the counters of v2 API operations after a log entry has been applied.
     pub(super) fn applied(&self, op: &Op, applied: &AppliedEntry) {
         match (op, &applied.result) {
@@ -60,7 +60,7 @@ impl V2Counts {
     }
 
     fn changed(&self, action: V2EventAction, result: &Result<V2Response, V2Rejection>) {
-        let kinds = CHANGES.iter().zip(&self.changes);
+        let kinds = WRITE_KINDS.iter().zip(&self.changes);
         let mut found = kinds.filter(|((kind, _), _)| *kind == action);
         if let Some((_, outcomes)) = found.next() {
             outcomes.count(result.is_ok());
@@ -80,7 +80,7 @@ impl V2Counts {
     /// Returns all counters of v2 operations as pairs of name and value. The names are the ones that etcd uses, such as
     /// `setsSuccess`.
     pub(crate) fn named_values(&self) -> Vec<(String, u64)> {
-        let names = CHANGES.iter().map(|(_, name)| *name);
+        let names = WRITE_KINDS.iter().map(|(_, name)| *name);
         let all = names.zip(&self.changes).chain([("gets", &self.reads)]);
         let outcomes = all.flat_map(|(name, outcomes)| {
             [

@@ -3,7 +3,7 @@
 
 use super::ProposalOutcome;
 use super::conf_change::{command_in, conf_change};
-use super::digests::StateDigestHistory;
+use super::digests::StateHashHistory;
 use super::failure::MemberError;
 use super::log::RaftLogStore;
 use super::proposal::{ProposalReply, ProposalTracker};
@@ -16,7 +16,7 @@ use crate::platform::{Clock, Disk, blocking};
 use crate::state::{
     Caller, Command, LeaseRecord, Op, State, StateEvent, StateImage, StoreWrite, Version,
 };
-use crate::storage::{CommitCounter, DefragmentedStore, Durability, Storage, StorageError};
+use crate::storage::{CommitCounter, CommitDurability, DefragmentedStore, Storage, StorageError};
 use crate::wire::entry;
 use raft::eraftpb::{ConfChangeV2, Entry, HardState, SnapshotMetadata};
 use std::sync::Arc;
@@ -36,7 +36,7 @@ const TRUNCATION_STEP: u64 = 250;
 /// Results of applying a batch of log entries, or of installing a raft snapshot. The event loop acts on these results
 /// when it makes the new state visible to readers.
 #[derive(Default)]
-pub(super) struct ApplyResults {
+pub(super) struct AppliedBatchResults {
     /// Whether the member has applied at least one log entry or has installed a raft snapshot.
     pub(super) applied: bool,
     /// Whether the state machine rejected every entry in the applied batch. The field exists only for a deliberately
@@ -55,7 +55,7 @@ pub(super) struct ApplyResults {
     pub(super) conf_changes: Vec<ConfChangeV2>,
     /// Whether the applied entries include a membership change, that is, a change to the set of voters or learners. The
     /// field is true even if the state machine rejected that change.
-    pub(super) members_decided: bool,
+    pub(super) includes_membership_change: bool,
     /// Whether the stored record of any cluster member has changed.
     pub(super) members_changed: bool,
     /// Outcomes of the applied proposals that callers on this member are waiting for. Each outcome is paired with the
@@ -63,32 +63,32 @@ pub(super) struct ApplyResults {
     pub(super) answers: Vec<(oneshot::Sender<ProposalReply>, ProposalOutcome)>,
 }
 
-impl ApplyResults {
-    /// Returns an `ApplyResults` that makes the event loop give readers a new snapshot of the state, even though no
+impl AppliedBatchResults {
+    /// Returns an `AppliedBatchResults` that makes the event loop give readers a new snapshot of the state, even though no
     /// entry was applied. Replacing the previous snapshot frees the old data that only that snapshot still referred to.
-    pub(super) fn republish() -> ApplyResults {
-        ApplyResults {
+    pub(super) fn republish() -> AppliedBatchResults {
+        AppliedBatchResults {
             applied: true,
-            ..ApplyResults::default()
+            ..AppliedBatchResults::default()
         }
     }
 }
 
 /// Applies committed raft log entries. It owns the in-memory replicated state and the on-disk store, which the entries
 /// modify.
-pub(super) struct Applier {
+pub(super) struct LogEntryApplier {
     pub(super) storage: Storage,
     pub(super) disk: Disk,
     pub(super) commits: CommitCounter,
     pub(super) state: State,
     /// Gatehouse version of this member.
     pub(super) version: Version,
-    pub(super) digests: Arc<StateDigestHistory>,
+    pub(super) digests: Arc<StateHashHistory>,
     pub(super) clock: Clock,
     pub(super) metrics: Arc<MemberMetrics>,
 }
 
-impl Applier {
+impl LogEntryApplier {
     /// Installs a raft snapshot that has been received completely. The snapshot replaces both the member's state and
     /// its raft log, and the change is durable when the method returns.
     ///
@@ -101,11 +101,11 @@ impl Applier {
         log: &mut RaftLogStore,
         proposals: &mut ProposalTracker,
         observer: &dyn Observer,
-    ) -> Result<ApplyResults, MemberError> {
+    ) -> Result<AppliedBatchResults, MemberError> {
         let mut hard_state = hard_state.unwrap_or_else(|| log.hard_state().clone());
         hard_state.commit = hard_state.commit.max(snapshot.index);
         let (image, number) = self.commit(|| {
-            let transaction = self.storage.begin(Durability::Synced)?;
+            let transaction = self.storage.begin(CommitDurability::Synced)?;
             let image = transaction.tables().install(snapshot)?;
             transaction.tables().put_hard_state(&hard_state)?;
             Ok::<_, StorageError>((image, transaction.commit()?))
@@ -115,12 +115,12 @@ impl Applier {
         log.installed(snapshot);
         proposals.fail_sent_after_snapshot();
         self.restore(image, observer)?;
-        Ok(ApplyResults {
+        Ok(AppliedBatchResults {
             applied: true,
             installed: true,
             members_changed: true,
             term_began: true,
-            ..ApplyResults::default()
+            ..AppliedBatchResults::default()
         })
     }
 
@@ -137,16 +137,16 @@ impl Applier {
         log: &mut RaftLogStore,
         proposals: &mut ProposalTracker,
         observer: &dyn Observer,
-    ) -> Result<ApplyResults, MemberError> {
+    ) -> Result<AppliedBatchResults, MemberError> {
         let Some(last) = committed.last() else {
-            return Ok(ApplyResults::default());
+            return Ok(AppliedBatchResults::default());
         };
         let started = self.clock.mono();
         let stored_index = self.state.meta().applied_index;
-        let mut results = ApplyResults {
+        let mut results = AppliedBatchResults {
             applied: true,
             planted_all_rejected: true,
-            ..ApplyResults::default()
+            ..AppliedBatchResults::default()
         };
         for entry in committed {
             self.apply_one(entry, &mut results, proposals, observer)?;
@@ -192,7 +192,7 @@ impl Applier {
         };
         let first_index = removed.end;
         self.commit(|| {
-            let transaction = self.storage.begin(Durability::Deferred)?;
+            let transaction = self.storage.begin(CommitDurability::Deferred)?;
             transaction.tables().truncate(removed, term)?;
             transaction.commit()
         })?;
@@ -214,7 +214,7 @@ impl Applier {
     ) -> Result<(), MemberError> {
         log.request_truncation(index);
         self.truncate(false, u64::MAX, log, observer)?;
-        let number = self.commit(|| self.storage.begin(Durability::Synced)?.commit())?;
+        let number = self.commit(|| self.storage.begin(CommitDurability::Synced)?.commit())?;
         self.wait_until_durable(number).await
     }
 
@@ -270,7 +270,7 @@ impl Applier {
         {
             return Ok((number, true));
         }
-        let transaction = self.storage.begin(Durability::Journaled)?;
+        let transaction = self.storage.begin(CommitDurability::Journaled)?;
         let last = log.stored_last_index();
         let mut tables = transaction.tables();
         tables.put_hard_state(hard_state)?;
@@ -295,9 +295,9 @@ impl Applier {
         sync: bool,
     ) -> Result<(), MemberError> {
         let durability = match sync {
-            true => Durability::Synced,
+            true => CommitDurability::Synced,
             false if writes.is_empty() => return Ok(()),
-            false => Durability::Deferred,
+            false => CommitDurability::Deferred,
         };
         let number = self.commit(|| {
             let transaction = self.storage.begin(durability)?;
@@ -320,14 +320,14 @@ impl Applier {
                 .wait_until_durable(self.storage.planted_sync_without_writes()?)
                 .await;
         }
-        let number = self.commit(|| self.storage.begin(Durability::Synced)?.commit())?;
+        let number = self.commit(|| self.storage.begin(CommitDurability::Synced)?.commit())?;
         self.wait_until_durable(number).await
     }
 
     /// Defragments the store by copying its data to a new file. Returns true if the copy succeeded. If the copy fails,
     /// the old file stays in use.
     ///
-    /// The caller must call [`Applier::sync_store`] directly before this method, with no write in between. That ensures
+    /// The caller must call [`LogEntryApplier::sync_store`] directly before this method, with no write in between. That ensures
     /// that the old file and the new file both contain all data.
     ///
     /// # Errors
@@ -437,7 +437,7 @@ impl Applier {
     fn apply_one(
         &mut self,
         entry: &Entry,
-        results: &mut ApplyResults,
+        results: &mut AppliedBatchResults,
         proposals: &mut ProposalTracker,
         observer: &dyn Observer,
     ) -> Result<(), MemberError> {
@@ -472,7 +472,7 @@ impl Applier {
         let change = observed
             .as_ref()
             .and_then(|command| conf_change(&command.op));
-        results.members_decided |= change.is_some();
+        results.includes_membership_change |= change.is_some();
         if applied.result.is_ok() || planted(Bug::RefusedChangeReachesRaft) {
             results.conf_changes.extend(change);
         }

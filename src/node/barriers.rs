@@ -29,10 +29,10 @@ pub(super) struct ReadIndexBatcher {
     /// ReadIndex request.
     contexts: u64,
     joining: Vec<oneshot::Sender<u64>>,
-    outstanding: Option<ReadIndexRound>,
+    outstanding: Option<InFlightReadIndexRequest>,
 }
 
-struct ReadIndexRound {
+struct InFlightReadIndexRequest {
     /// Sequence number of the first ReadIndex request that was sent for this batch of reads. Retries of the request get
     /// higher numbers. A response to the first request or to any retry completes the batch, because each of these
     /// requests was sent after the reads had arrived.
@@ -73,7 +73,7 @@ impl ReadIndexBatcher {
         }
         let context = self.context();
         let callers = std::mem::take(&mut self.joining);
-        self.outstanding = Some(ReadIndexRound {
+        self.outstanding = Some(InFlightReadIndexRequest {
             first: self.contexts,
             callers,
             ticks: 0,
@@ -155,7 +155,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn read_arriving_during_read_index_waits_for_the_next_read_index() {
+    fn new_read_does_not_share_a_read_index_request_already_in_flight() {
         let mut barriers = ReadIndexBatcher::new(1, 2);
         let (first, mut first_answer) = oneshot::channel();
         let (second, mut second_answer) = oneshot::channel();
@@ -175,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn unanswered_read_index_is_retried_with_a_new_context() {
+    fn read_index_request_is_retried_with_a_new_context_after_timeout() {
         let mut barriers = ReadIndexBatcher::new(1, 2);
         let (caller, _answer) = oneshot::channel();
         barriers.join(caller);
@@ -188,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn read_index_accepts_responses_to_its_retries_but_not_stale_responses() {
+    fn read_index_accepts_response_to_retry_but_ignores_stale_responses() {
         let mut barriers = ReadIndexBatcher::new(1, 2);
         let (first, mut first_answer) = oneshot::channel();
         barriers.join(first);
@@ -207,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn leader_gives_each_copy_of_a_duplicated_read_index_a_unique_context() {
+    fn leader_assigns_distinct_contexts_to_duplicate_read_index_requests() {
         let mut requester = ReadIndexBatcher::new(1, 2);
         let mut leader = ReadIndexBatcher::new(3, 4);
         let (caller, mut answer) = oneshot::channel();
@@ -236,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn read_index_is_abandoned_when_no_caller_waits_for_it() {
+    fn read_index_request_is_dropped_once_all_its_callers_have_left() {
         let mut barriers = ReadIndexBatcher::new(1, 2);
         let (caller, answer) = oneshot::channel();
         barriers.join(caller);

@@ -25,7 +25,7 @@ pub enum ProposalRejection {
 
 /// Outcome of the leader's attempt to append a proposal to its own log: accepted, dropped or rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum ProposalAcceptance {
+pub(super) enum ProposalAppendOutcome {
     /// The leader has appended the proposed entry to its log.
     Accepted,
     /// The leader definitely did not append the entry, so it is safe to propose the entry again.
@@ -35,40 +35,42 @@ pub(super) enum ProposalAcceptance {
     Rejected(ProposalRejection),
 }
 
-impl From<ProposalAcceptance> for pb::ForwardedEntry {
-    fn from(appended: ProposalAcceptance) -> pb::ForwardedEntry {
+impl From<ProposalAppendOutcome> for pb::ForwardedEntry {
+    fn from(appended: ProposalAppendOutcome) -> pb::ForwardedEntry {
         let hindrance = match appended {
-            ProposalAcceptance::Accepted | ProposalAcceptance::Dropped => pb::MemberHindrance::None,
-            ProposalAcceptance::Rejected(ProposalRejection::Unhealthy) => {
+            ProposalAppendOutcome::Accepted | ProposalAppendOutcome::Dropped => {
+                pb::MemberHindrance::None
+            }
+            ProposalAppendOutcome::Rejected(ProposalRejection::Unhealthy) => {
                 pb::MemberHindrance::Unhealthy
             }
-            ProposalAcceptance::Rejected(ProposalRejection::LearnerLags) => {
+            ProposalAppendOutcome::Rejected(ProposalRejection::LearnerLags) => {
                 pb::MemberHindrance::LearnerLags
             }
-            ProposalAcceptance::Rejected(ProposalRejection::OlderMembers) => {
+            ProposalAppendOutcome::Rejected(ProposalRejection::OlderMembers) => {
                 pb::MemberHindrance::OlderMembers
             }
         };
         pb::ForwardedEntry {
-            accepted: appended == ProposalAcceptance::Accepted,
+            accepted: appended == ProposalAppendOutcome::Accepted,
             hindrance: hindrance as i32,
         }
     }
 }
 
-impl From<pb::ForwardedEntry> for ProposalAcceptance {
-    fn from(entry: pb::ForwardedEntry) -> ProposalAcceptance {
+impl From<pb::ForwardedEntry> for ProposalAppendOutcome {
+    fn from(entry: pb::ForwardedEntry) -> ProposalAppendOutcome {
         match entry.hindrance() {
-            pb::MemberHindrance::None if entry.accepted => ProposalAcceptance::Accepted,
-            pb::MemberHindrance::None => ProposalAcceptance::Dropped,
+            pb::MemberHindrance::None if entry.accepted => ProposalAppendOutcome::Accepted,
+            pb::MemberHindrance::None => ProposalAppendOutcome::Dropped,
             pb::MemberHindrance::Unhealthy => {
-                ProposalAcceptance::Rejected(ProposalRejection::Unhealthy)
+                ProposalAppendOutcome::Rejected(ProposalRejection::Unhealthy)
             }
             pb::MemberHindrance::LearnerLags => {
-                ProposalAcceptance::Rejected(ProposalRejection::LearnerLags)
+                ProposalAppendOutcome::Rejected(ProposalRejection::LearnerLags)
             }
             pb::MemberHindrance::OlderMembers => {
-                ProposalAcceptance::Rejected(ProposalRejection::OlderMembers)
+                ProposalAppendOutcome::Rejected(ProposalRejection::OlderMembers)
             }
         }
     }

@@ -13,20 +13,20 @@ const DIGESTS_MAX: usize = 1 << 16;
 /// Recent hashes (digests) of the replicated state. There is one hash for each recently applied log entry. The event
 /// loop adds the hashes, and corruption checks read them.
 #[derive(Debug)]
-pub(super) struct StateDigestHistory(Mutex<RecentStateDigests>);
+pub(super) struct StateHashHistory(Mutex<RecentStateHashes>);
 
 #[derive(Debug)]
-struct RecentStateDigests {
+struct RecentStateHashes {
     /// Index of the log entry to which the newest state hash (digest) belongs.
     last: u64,
     digests: VecDeque<u64>,
 }
 
-impl StateDigestHistory {
+impl StateHashHistory {
     /// Creates a history of state hashes that contains a single hash. That hash is `meta.digest`, and it belongs to the
     /// log index `meta.applied_index`.
-    pub(super) fn new(meta: &StateMeta) -> StateDigestHistory {
-        StateDigestHistory(Mutex::new(RecentStateDigests::new(meta)))
+    pub(super) fn new(meta: &StateMeta) -> StateHashHistory {
+        StateHashHistory(Mutex::new(RecentStateHashes::new(meta)))
     }
 
     /// Adds the state hash `meta.digest` to the history of recent hashes. This method is called each time a log entry
@@ -43,7 +43,7 @@ impl StateDigestHistory {
     /// Discards all recorded state hashes, and starts again with the hash in `meta`. Call it after a raft snapshot has
     /// replaced the state.
     pub(super) fn installed(&self, meta: &StateMeta) {
-        *self.lock() = RecentStateDigests::new(meta);
+        *self.lock() = RecentStateHashes::new(meta);
     }
 
     /// Returns the hash (digest) that the state had after the log entry at `index` was applied. Returns `None` if the
@@ -55,15 +55,15 @@ impl StateDigestHistory {
         recent.digests.get(at).copied()
     }
 
-    fn lock(&self) -> MutexGuard<'_, RecentStateDigests> {
+    fn lock(&self) -> MutexGuard<'_, RecentStateHashes> {
         // Poisoning is ignored: only an allocation failure can panic in the middle of an update.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl RecentStateDigests {
-    fn new(meta: &StateMeta) -> RecentStateDigests {
-        RecentStateDigests {
+impl RecentStateHashes {
+    fn new(meta: &StateMeta) -> RecentStateHashes {
+        RecentStateHashes {
             last: meta.applied_index,
             digests: VecDeque::from([meta.digest]),
         }
@@ -83,8 +83,8 @@ mod tests {
     }
 
     #[test]
-    fn only_the_most_recent_state_digests_are_kept() {
-        let digests = StateDigestHistory::new(&meta_at(7));
+    fn only_the_most_recent_state_hashes_are_kept() {
+        let digests = StateHashHistory::new(&meta_at(7));
         digests.applied(&meta_at(8));
         let known = [6, 7, 8, 9].map(|index| digests.at(index));
         assert_eq!(known, [None, Some(70), Some(80), None]);

@@ -1,6 +1,6 @@
 //! Input events of the event loop.
 
-use super::conf_change::{ProposalAcceptance, ProposalRejection};
+use super::conf_change::{ProposalAppendOutcome, ProposalRejection};
 use super::proposal::Proposal;
 use crate::pb::gatehousepb as pb;
 use crate::state::{State, Version};
@@ -9,7 +9,7 @@ use bytes::Bytes;
 use raft::eraftpb::Message;
 use tokio::sync::oneshot;
 
-pub(super) enum LoopEvent {
+pub(super) enum EventLoopInput {
     /// One tick of raft's logical clock.
     Tick,
     /// The member must shut down.
@@ -96,7 +96,7 @@ pub(super) enum LoopEvent {
     /// Asks the event loop for a consistency check. The check compares the in-memory state with the state that a
     /// restart would derive from the store.
     #[cfg(simulated)]
-    CompareDerived,
+    CompareStateWithStore,
 }
 
 /// A proposal that another member has forwarded.
@@ -110,5 +110,5 @@ pub(super) struct ForwardedProposal {
     /// Minimum version that the cluster must have before the proposed entry may be appended.
     pub(super) required_version: Version,
     /// Channel on which the event loop reports whether it has appended the proposal to the leader's log.
-    pub(super) answer: oneshot::Sender<ProposalAcceptance>,
+    pub(super) answer: oneshot::Sender<ProposalAppendOutcome>,
 }

@@ -1,12 +1,12 @@
 //! The handle through which the rest of the server uses a running member.
 
 use super::conf_change::{ProposalRejection, conf_change};
-use super::digests::StateDigestHistory;
-use super::event::LoopEvent;
+use super::digests::StateHashHistory;
+use super::event::EventLoopInput;
 use super::lease::SharedLeaseDeadlines;
 use super::proposal::send_state::ProposalSendState;
 use super::proposal::{Proposal, ProposalOutcome, RequestIdGenerator};
-use super::startup::StartupCatchUp;
+use super::startup::StartupCatchUpTracker;
 use super::token::uses::RecentlyUsedTokens;
 use super::versions::{needs_newer_cluster, required_cluster_version};
 use super::{NodeStatus, OpenWatches, ReadView};
@@ -42,11 +42,11 @@ pub struct Node {
 struct NodeInner {
     config: Config,
     observer: Arc<dyn Observer>,
-    events: mpsc::Sender<LoopEvent>,
+    events: mpsc::Sender<EventLoopInput>,
     view: WatchedValue<Arc<ReadView>>,
     status: watch::Receiver<NodeStatus>,
     common: SharedNodeState,
-    startup: StartupCatchUp,
+    startup: StartupCatchUpTracker,
     proposals: Semaphore,
     reads: Semaphore,
 }
@@ -59,7 +59,7 @@ pub(super) struct SharedNodeState {
     pub(super) token_uses: Arc<RecentlyUsedTokens>,
     pub(super) lease_clock: Arc<SharedLeaseDeadlines>,
     pub(super) watches: Arc<OpenWatches>,
-    pub(super) digests: Arc<StateDigestHistory>,
+    pub(super) digests: Arc<StateHashHistory>,
     pub(super) metrics: Arc<MemberMetrics>,
     /// Gatehouse version of this member.
     pub(super) version: Version,
@@ -70,7 +70,7 @@ pub(super) struct SharedNodeState {
     ///
     /// It equals the applied index if this member is the leader of a single-member cluster and has applied an entry
     /// from its current term. In all other cases it is 0, which means that a ReadIndex request is needed.
-    pub(super) sole_index: Arc<AtomicU64>,
+    pub(super) single_member_read_index: Arc<AtomicU64>,
 }
 
 impl SharedNodeState {
@@ -89,12 +89,12 @@ impl SharedNodeState {
             request_ids: Arc::new(RequestIdGenerator::from(boot_nonce)),
             token_uses: Arc::default(),
             lease_clock: Arc::new(SharedLeaseDeadlines::new(clock.clone(), state)),
-            digests: Arc::new(StateDigestHistory::new(&state.meta())),
+            digests: Arc::new(StateHashHistory::new(&state.meta())),
             watches: Arc::new(OpenWatches::new(first, config.watch.rechecks)),
             metrics: Arc::default(),
             version,
             is_defragmenting: defragments,
-            sole_index: Arc::default(),
+            single_member_read_index: Arc::default(),
         }
     }
 }
@@ -145,11 +145,11 @@ impl Node {
     pub(super) fn new(
         config: Config,
         observer: Arc<dyn Observer>,
-        events: mpsc::Sender<LoopEvent>,
+        events: mpsc::Sender<EventLoopInput>,
         view: WatchedValue<Arc<ReadView>>,
         status: watch::Receiver<NodeStatus>,
         common: SharedNodeState,
-        startup: StartupCatchUp,
+        startup: StartupCatchUpTracker,
     ) -> Node {
         Node {
             inner: Arc::new(NodeInner {
@@ -220,7 +220,7 @@ impl Node {
     #[cfg(simulated)]
     pub fn compare_derived(&self) {
         // The comparison is skipped if the member is overloaded or stopping.
-        let _ = self.submit(LoopEvent::CompareDerived);
+        let _ = self.submit(EventLoopInput::CompareStateWithStore);
     }
 
     /// Records that a client has used the valid auth token that `key` identifies. The member later proposes a raft log
@@ -265,7 +265,11 @@ impl Node {
         &self,
         deadline: Instant,
     ) -> Result<Arc<ReadView>, NodeError> {
-        let index = self.inner.common.sole_index.load(Ordering::Acquire);
+        let index = self
+            .inner
+            .common
+            .single_member_read_index
+            .load(Ordering::Acquire);
         if index == 0 || self.inner.events.is_closed() {
             return self.barrier(deadline).await;
         }
@@ -273,7 +277,7 @@ impl Node {
     }
 
     /// Whether this member has caught up with the cluster far enough to serve requests from its local state.
-    /// [`StartupCatchUp`] defines the condition. The result is false right after the member starts. Once it is true, it
+    /// [`StartupCatchUpTracker`] defines the condition. The result is false right after the member starts. Once it is true, it
     /// stays true.
     pub(crate) fn has_caught_up(&self) -> bool {
         let startup = &self.inner.startup;
@@ -309,7 +313,7 @@ impl Node {
     pub async fn read_index(&self, deadline: Instant) -> Result<u64, NodeError> {
         let _permit = permit(&self.inner.reads)?;
         let (caller, index) = oneshot::channel();
-        self.submit(LoopEvent::ReadIndex(caller))?;
+        self.submit(EventLoopInput::ReadIndex(caller))?;
         if let Some(index) = timeout_at(deadline, index).await {
             return index.map_err(|_| NodeError::Stopped);
         }
@@ -365,7 +369,7 @@ impl Node {
         background: &BackgroundPool,
     ) -> Result<(State, BackupStream), NodeError> {
         let (caller, snapshot) = oneshot::channel();
-        self.submit(LoopEvent::Backup(caller))?;
+        self.submit(EventLoopInput::Backup(caller))?;
         let snapshot = timeout_at(deadline, snapshot)
             .await
             .ok_or(NodeError::Timeout)?;
@@ -412,7 +416,7 @@ impl Node {
     /// Returns [`NodeError::TransferTimeout`] at the deadline, [`NodeError::TooManyRequests`] on overload, and
     /// [`NodeError::Stopped`] if the member has stopped.
     pub async fn move_leader(&self, to: u64, deadline: Instant) -> Result<(), NodeError> {
-        self.submit(LoopEvent::MoveLeader(to))?;
+        self.submit(EventLoopInput::MoveLeader(to))?;
         self.await_leader(|leader| leader == to, deadline).await
     }
 
@@ -423,7 +427,7 @@ impl Node {
     /// Returns the errors of [`Node::move_leader`].
     pub async fn hand_over(&self) -> Result<(), NodeError> {
         let (caller, successor) = oneshot::channel();
-        self.submit(LoopEvent::HandOver(caller))?;
+        self.submit(EventLoopInput::HandOver(caller))?;
         let has_successor = successor.await.map_err(|_| NodeError::Stopped)?;
         if !has_successor {
             return Ok(());
@@ -457,7 +461,7 @@ impl Node {
     /// [`NodeError::Stopped`] if the member stops.
     pub async fn defragment(&self) -> Result<(), NodeError> {
         let (caller, done) = oneshot::channel();
-        self.submit(LoopEvent::Defragment(caller))?;
+        self.submit(EventLoopInput::Defragment(caller))?;
         match done.await {
             Ok(true) => Ok(()),
             Ok(false) => Err(NodeError::NotDefragmented),
@@ -519,7 +523,7 @@ impl Node {
         let required_version = self.await_version(&command, &entry, deadline).await?;
         let stage = Arc::new(ProposalSendState::default());
         let (answer, outcome) = oneshot::channel();
-        self.submit(LoopEvent::Propose(Proposal {
+        self.submit(EventLoopInput::Propose(Proposal {
             request_id: command.request_id,
             entry,
             is_conf_change: conf_change(&command.op).is_some(),
@@ -573,7 +577,7 @@ impl Node {
         self.inner.common.digests.at(index)
     }
 
-    pub(super) fn submit(&self, event: LoopEvent) -> Result<(), NodeError> {
+    pub(super) fn submit(&self, event: EventLoopInput) -> Result<(), NodeError> {
         self.inner
             .events
             .try_send(event)

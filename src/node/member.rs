@@ -1,10 +1,10 @@
 //! Starts a member: opens its store, restores its state and spawns the event loop.
 
-use super::apply::Applier;
+use super::apply::LogEntryApplier;
 use super::barriers::ReadIndexBatcher;
 use super::compaction::AutoCompactor;
 use super::corruption_check::CorruptionChecker;
-use super::event_loop::{APPEND_BYTES_MAX, DeferredWork, EventLoop};
+use super::event_loop::{APPEND_BYTES_MAX, EventLoop, WorkAfterRaftReady};
 use super::failure::MemberError;
 use super::handle::SharedNodeState;
 use super::join;
@@ -15,7 +15,7 @@ use super::peer::PeerTransport;
 use super::proposal::ProposalTracker;
 use super::snapshot::inbox::SnapshotInbox;
 use super::snapshot::offers::SnapshotOffers;
-use super::startup::StartupCatchUp;
+use super::startup::StartupCatchUpTracker;
 use super::ticker::RaftTicker;
 use super::token::TokenLifetimeManager;
 use super::versions::keeper::ClusterVersionUpgrader;
@@ -27,7 +27,7 @@ use crate::platform::{
     ClientTls, Clock, Disk, blocking, random_u64, release_memory, spawn_on_own_thread, watched,
 };
 use crate::state::{State, StateImage};
-use crate::storage::{CommitCounter, Durability, LoadedStore, Storage, StorageError};
+use crate::storage::{CommitCounter, CommitDurability, LoadedStore, Storage, StorageError};
 use raft::RawNode;
 use std::sync::Arc;
 use tokio::sync::{mpsc, watch};
@@ -138,7 +138,7 @@ impl RunningMember {
         peers.set_cluster_version(state.version());
         let status = first_status(&storage, raft.raft.term, loaded.last_index, applied);
         let (status, statuses) = watch::channel(status);
-        let applier = Applier {
+        let applier = LogEntryApplier {
             storage,
             disk,
             commits,
@@ -168,14 +168,14 @@ impl RunningMember {
             status,
             metrics: Arc::clone(&common.metrics),
             is_defragmenting: defragments,
-            sole_index: Arc::clone(&common.sole_index),
+            sole_index: Arc::clone(&common.single_member_read_index),
             forwarded: Vec::new(),
             leader_term: None,
             ticks_since_removal: 0,
-            deferred: DeferredWork::default(),
+            deferred: WorkAfterRaftReady::default(),
         };
         let peers = PeerService::new(&config, views.clone(), &common, events.clone());
-        let startup = StartupCatchUp::new(loaded.last_index);
+        let startup = StartupCatchUpTracker::new(loaded.last_index);
         let node = Node::new(config, observer, events, views, statuses, common, startup);
         Ok(RunningMember {
             comparison: CorruptionChecker::new(node.clone(), peer_tls),
@@ -221,7 +221,7 @@ fn restore(storage: &Storage, mut image: StateImage, created: bool) -> Result<St
     }
     if planted(Bug::AuthRevBumpOnBoot) && !created {
         image.meta.auth_revision += 1;
-        let transaction = storage.begin(Durability::Synced)?;
+        let transaction = storage.begin(CommitDurability::Synced)?;
         transaction.tables().put_state(&image.meta)?;
         blocking(|| transaction.commit())?;
     }

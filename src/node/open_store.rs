@@ -5,7 +5,7 @@ use crate::config::{Config, Member as ConfigMember, VersionConfig};
 use crate::planted::{Bug, planted};
 use crate::platform::{Disk, blocking};
 use crate::state::{MemberRecord, State, StateImage, Version};
-use crate::storage::{CommitCounter, LoadedStore, Storage, StoreIdentity};
+use crate::storage::{CommitCounter, ExpectedStoreIdentity, LoadedStore, Storage};
 
 /// Size of redb's cache, in bytes. It is small in simulations, which run many members with small stores in one process.
 const CACHE_BYTES: usize = if cfg!(simulated) { 1 << 20 } else { 32 << 20 };
@@ -38,7 +38,7 @@ pub(super) async fn open_as(
     disk: &Disk,
 ) -> Result<(Storage, LoadedStore, CommitCounter), MemberError> {
     let backend = disk.backend().map_err(MemberError::Disk)?;
-    let identity = StoreIdentity {
+    let identity = ExpectedStoreIdentity {
         cluster_id,
         member_id,
         members,

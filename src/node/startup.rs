@@ -15,20 +15,20 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 /// Tracks whether a member that has just started has caught up with the cluster far enough to serve requests from its
 /// local state.
-pub(super) struct StartupCatchUp {
+pub(super) struct StartupCatchUpTracker {
     /// Index of the last entry that was in the raft log when the member started. It is 0 if the member started without
     /// data.
     log_end: u64,
     has_caught_up: AtomicBool,
 }
 
-impl StartupCatchUp {
-    pub(super) fn new(log_end: u64) -> StartupCatchUp {
+impl StartupCatchUpTracker {
+    pub(super) fn new(log_end: u64) -> StartupCatchUpTracker {
         let planted_skips_wait = match log_end {
             0 => planted(Bug::ServesWhileStartingB),
             _ => planted(Bug::ServesWhileStartingA),
         };
-        StartupCatchUp {
+        StartupCatchUpTracker {
             log_end,
             has_caught_up: AtomicBool::new(planted_skips_wait),
         }

@@ -27,14 +27,17 @@ impl TrafficCounters {
 }
 
 /// A stream wrapper that counts the bytes that are read and written. It adds the counts to a shared `TrafficCounters`.
-pub(in crate::platform) struct CountingStream<S> {
+pub(in crate::platform) struct ByteCountingStream<S> {
     stream: S,
     traffic: Arc<TrafficCounters>,
 }
 
-impl<S> CountingStream<S> {
-    pub(in crate::platform) fn new(stream: S, traffic: Arc<TrafficCounters>) -> CountingStream<S> {
-        CountingStream { stream, traffic }
+impl<S> ByteCountingStream<S> {
+    pub(in crate::platform) fn new(
+        stream: S,
+        traffic: Arc<TrafficCounters>,
+    ) -> ByteCountingStream<S> {
+        ByteCountingStream { stream, traffic }
     }
 
     fn record_write(&self, written: Result<usize>) -> Poll<Result<usize>> {
@@ -46,7 +49,7 @@ impl<S> CountingStream<S> {
     }
 }
 
-impl<S: AsyncRead + Unpin> AsyncRead for CountingStream<S> {
+impl<S: AsyncRead + Unpin> AsyncRead for ByteCountingStream<S> {
     fn poll_read(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
@@ -62,7 +65,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for CountingStream<S> {
     }
 }
 
-impl<S: AsyncWrite + Unpin> AsyncWrite for CountingStream<S> {
+impl<S: AsyncWrite + Unpin> AsyncWrite for ByteCountingStream<S> {
     fn poll_write(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,

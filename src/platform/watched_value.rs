@@ -113,7 +113,7 @@ mod tests {
     use std::time::Duration;
 
     #[madsim::test]
-    async fn wait_for_returns_matching_value_or_none_if_the_writer_is_dropped() {
+    async fn wait_for_returns_the_matching_value_unless_the_setter_is_dropped() {
         let (setter, value) = watched(1);
         assert_eq!(value.wait_for(|value| *value == 1).await, Some(1));
         let waiting = tokio::spawn({

@@ -205,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn worker_pool_rejects_callers_beyond_its_queue_limit_immediately() {
+    fn worker_pool_rejects_a_job_immediately_when_its_queue_is_full() {
         block_on(async {
             let pool = WorkerPool::new(1);
             let deadline = Instant::now() + Duration::from_secs(60);

@@ -16,10 +16,10 @@ mod signals;
 mod status;
 mod systemd;
 
-use crate::args::commands::ProgramCommand;
+use crate::args::commands::CliSubcommand;
 use crate::args::input::{self, ParsedFlags};
 use crate::args::usage::usage_error;
-use crate::args::{Args, AuthTokenSetting, CertificateSource, ServerSettings};
+use crate::args::{Args, AuthTokenFlagValue, CertificateSource, ServerSettings};
 use clap::builder::Resettable;
 use clap::{CommandFactory as _, FromArgMatches as _};
 use data_dir::{STORE_FILE, create_private, reject_etcd_data_dir};
@@ -44,9 +44,9 @@ pub(crate) fn run() -> ExitCode {
     let words: Vec<OsString> = std::env::args_os().skip(1).collect();
     if let Some(command) = parse_subcommand(&words) {
         let done = match command {
-            ProgramCommand::Restore(args) => backup::restore(args),
-            ProgramCommand::Snapshot { command } => backup::run(command),
-            ProgramCommand::Mirror(args) => mirror::run(*args),
+            CliSubcommand::Restore(args) => backup::restore(args),
+            CliSubcommand::Snapshot { command } => backup::run(command),
+            CliSubcommand::Mirror(args) => mirror::run(*args),
         };
         return match done {
             Ok(()) => ExitCode::SUCCESS,
@@ -89,7 +89,7 @@ pub(crate) fn run() -> ExitCode {
 
 /// Parses the command line as a subcommand, if the first argument names one. As in `etcdctl`, a subcommand's long flags
 /// must start with two dashes.
-fn parse_subcommand(words: &[OsString]) -> Option<ProgramCommand> {
+fn parse_subcommand(words: &[OsString]) -> Option<CliSubcommand> {
     let command = Args::command();
     let names = command.get_subcommands().map(clap::Command::get_name);
     let first = words.first()?;
@@ -111,8 +111,8 @@ fn parse_subcommand(words: &[OsString]) -> Option<ProgramCommand> {
 /// Loads the JWT keys and TLS certificates that the flags name.
 fn load_credentials(settings: &ServerSettings) -> Result<(Option<Jwt>, Tls), String> {
     let jwt = match &settings.auth_token {
-        AuthTokenSetting::Simple => None,
-        AuthTokenSetting::Jwt(options) => {
+        AuthTokenFlagValue::Simple => None,
+        AuthTokenFlagValue::Jwt(options) => {
             let jwt = options.load();
             Some(jwt.map_err(|reason| format!("invalid value for '--auth-token': {reason}"))?)
         }

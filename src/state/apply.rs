@@ -275,7 +275,7 @@ mod tests {
     }
 
     #[test]
-    fn state_digest_is_equal_for_equal_logs_and_differs_for_different_logs() {
+    fn state_digests_are_equal_only_if_the_applied_logs_are_equal() {
         let enable = Command {
             request_id: 1,
             caller: Caller::ANONYMOUS,

@@ -5,21 +5,21 @@
 use super::command::RawRange;
 use bytes::Bytes;
 
-/// Exclusive upper bound of a key interval. [`UpperBound::Open`] sorts after every key.
+/// Exclusive upper bound of a key interval. [`KeyUpperBound::Open`] sorts after every key.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum UpperBound {
+pub(super) enum KeyUpperBound {
     /// The interval ends just before this key.
     Before(Bytes),
     /// The interval is unbounded: it contains every key from its start on.
     Open,
 }
 
-impl UpperBound {
+impl KeyUpperBound {
     /// Whether this upper bound lies above `key`, that is, whether `key` sorts before the bound.
     pub(super) fn is_above(&self, key: &Bytes) -> bool {
         match self {
-            UpperBound::Before(end) => key < end,
-            UpperBound::Open => true,
+            KeyUpperBound::Before(end) => key < end,
+            KeyUpperBound::Open => true,
         }
     }
 
@@ -27,8 +27,8 @@ impl UpperBound {
     /// adjoins a later interval that begins at `start`.
     pub(super) fn reaches(&self, start: &Bytes) -> bool {
         match self {
-            UpperBound::Before(end) => start <= end,
-            UpperBound::Open => true,
+            KeyUpperBound::Before(end) => start <= end,
+            KeyUpperBound::Open => true,
         }
     }
 }
@@ -39,7 +39,7 @@ pub(super) struct KeyRange {
     /// Inclusive lower bound.
     pub(super) start: Bytes,
     /// Exclusive upper bound.
-    pub(super) end: UpperBound,
+    pub(super) end: KeyUpperBound,
 }
 
 impl KeyRange {
@@ -52,15 +52,15 @@ impl KeyRange {
         successor.push(0);
         KeyRange {
             start: key.clone(),
-            end: UpperBound::Before(Bytes::from(successor)),
+            end: KeyUpperBound::Before(Bytes::from(successor)),
         }
     }
 
     /// Implements a planted bug: extends the interval so that it includes its end key, which should be excluded.
     pub(super) fn planted_include_end(self) -> KeyRange {
         let end = match self.end {
-            UpperBound::Before(end) => KeyRange::single(&end).end,
-            UpperBound::Open => UpperBound::Open,
+            KeyUpperBound::Before(end) => KeyRange::single(&end).end,
+            KeyUpperBound::Open => KeyUpperBound::Open,
         };
         KeyRange {
             start: self.start,
@@ -82,11 +82,11 @@ impl RawRange {
             [] => KeyRange::single(&self.key),
             [0] => KeyRange {
                 start: self.key.clone(),
-                end: UpperBound::Open,
+                end: KeyUpperBound::Open,
             },
             _ => KeyRange {
                 start: self.key.clone(),
-                end: UpperBound::Before(self.range_end.clone()),
+                end: KeyUpperBound::Before(self.range_end.clone()),
             },
         }
     }

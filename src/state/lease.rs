@@ -13,16 +13,16 @@ const TTL_MAX: i64 = 9_000_000_000;
 
 /// The table of all live leases. Cloning it is cheap, because clones share their data.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(super) struct Leases {
+pub(super) struct LeaseTable {
     records: OrdMap<i64, LeaseRecord>,
     /// Pairs of a lease id and a key attached to that lease, derived from the latest version of each key.
     attached: OrdSet<(i64, Bytes)>,
 }
 
-impl Leases {
-    /// Builds the lease table from stored records. The caller attaches the keys afterwards with [`Leases::attach`].
-    pub(super) fn restore(records: BTreeMap<i64, LeaseRecord>) -> Leases {
-        Leases {
+impl LeaseTable {
+    /// Builds the lease table from stored records. The caller attaches the keys afterwards with [`LeaseTable::attach`].
+    pub(super) fn restore(records: BTreeMap<i64, LeaseRecord>) -> LeaseTable {
+        LeaseTable {
             records: records.into_iter().collect(),
             attached: OrdSet::new(),
         }

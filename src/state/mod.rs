@@ -51,7 +51,7 @@ use auth::{AuthStore, KeyAccess};
 use bytes::Bytes;
 use fingerprint::StateHasher;
 use kv::KvIndex;
-use lease::Leases;
+use lease::LeaseTable;
 use members::MemberTable;
 use std::collections::BTreeMap;
 use v2::V2State;
@@ -108,7 +108,7 @@ impl State {
             kv: KvIndex::restore(
                 meta.kv_revision,
                 meta.compact_revision,
-                Leases::restore(leases),
+                LeaseTable::restore(leases),
                 history,
             ),
             members: MemberTable::restore(members),

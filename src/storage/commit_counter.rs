@@ -31,17 +31,17 @@ pub(crate) struct CommitCounter {
 
 /// The decoded contents of one intact record of the commit counter file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct CounterRecord {
+struct CommitCounterRecord {
     store_id: u64,
     number: u64,
 }
 
 /// The result of reading the commit counter file, which records the number of the store's latest durable transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum CounterFileState {
+enum CommitCounterFileState {
     /// The counter file does not exist.
     Missing,
-    Intact(CounterRecord),
+    Intact(CommitCounterRecord),
     /// The commit counter file is damaged: it holds two records, and neither of them is intact.
     Damaged,
     /// A record in the commit counter file has a newer format than this server supports. The field is the record's
@@ -85,7 +85,7 @@ impl CommitCounter {
     }
 
     fn encode(&self, number: u64) -> CommitRegisterSlot {
-        CounterRecord {
+        CommitCounterRecord {
             store_id: self.store_id,
             number,
         }
@@ -93,7 +93,7 @@ impl CommitCounter {
     }
 }
 
-impl CounterRecord {
+impl CommitCounterRecord {
     fn encode(self) -> CommitRegisterSlot {
         let mut slot = [0; REGISTER_BYTES];
         slot[..8].copy_from_slice(&MAGIC);
@@ -106,7 +106,7 @@ impl CounterRecord {
     }
 }
 
-fn decode(slot: &CommitRegisterSlot) -> CounterFileState {
+fn decode(slot: &CommitRegisterSlot) -> CommitCounterFileState {
     let number = |at: usize| {
         let bytes = slot[at..]
             .first_chunk()
@@ -114,7 +114,7 @@ fn decode(slot: &CommitRegisterSlot) -> CounterFileState {
         u64::from_be_bytes(*bytes)
     };
     if slot[..8] != MAGIC || number(CHECKSUM_OFFSET) != xxh3_64(&slot[..CHECKSUM_OFFSET]) {
-        return CounterFileState::Damaged;
+        return CommitCounterFileState::Damaged;
     }
     let format = u32::from_be_bytes(
         *slot[8..]
@@ -122,9 +122,9 @@ fn decode(slot: &CommitRegisterSlot) -> CounterFileState {
             .expect("the field lies within the commit counter record"),
     );
     if format > FORMAT {
-        return CounterFileState::NewerFormat(format);
+        return CommitCounterFileState::NewerFormat(format);
     }
-    CounterFileState::Intact(CounterRecord {
+    CommitCounterFileState::Intact(CommitCounterRecord {
         store_id: number(12),
         number: number(20),
     })
@@ -132,52 +132,55 @@ fn decode(slot: &CommitRegisterSlot) -> CounterFileState {
 
 /// Decodes the commit counter file, which has two slots with one record each. Returns the record with the higher commit
 /// number. A partly written or corrupt record is ignored.
-fn decode_slots(slots: Option<[CommitRegisterSlot; 2]>) -> CounterFileState {
+fn decode_slots(slots: Option<[CommitRegisterSlot; 2]>) -> CommitCounterFileState {
     let Some([first, second]) = slots else {
-        return CounterFileState::Missing;
+        return CommitCounterFileState::Missing;
     };
     match (decode(&first), decode(&second)) {
-        (CounterFileState::Intact(one), CounterFileState::Intact(other)) => {
-            CounterFileState::Intact(if one.number > other.number {
+        (CommitCounterFileState::Intact(one), CommitCounterFileState::Intact(other)) => {
+            CommitCounterFileState::Intact(if one.number > other.number {
                 one
             } else {
                 other
             })
         }
-        (newer @ CounterFileState::NewerFormat(_), _)
-        | (_, newer @ CounterFileState::NewerFormat(_)) => newer,
-        (CounterFileState::Damaged, other) => other,
+        (newer @ CommitCounterFileState::NewerFormat(_), _)
+        | (_, newer @ CommitCounterFileState::NewerFormat(_)) => newer,
+        (CommitCounterFileState::Damaged, other) => other,
         (one, _) => one,
     }
 }
 
-fn check(state: CounterFileState, loaded: &LoadedStore) -> Result<(), StorageError> {
+fn check(state: CommitCounterFileState, loaded: &LoadedStore) -> Result<(), StorageError> {
     match state {
-        CounterFileState::NewerFormat(found) => Err(StorageError::NewerFormat {
+        CommitCounterFileState::NewerFormat(found) => Err(StorageError::NewerFormat {
             found,
             known: FORMAT,
         }),
-        CounterFileState::Missing if loaded.has_orphaned_journal => Err(StorageError::corrupt(
-            "a journal exists but its store is missing",
-        )),
+        CommitCounterFileState::Missing if loaded.has_orphaned_journal => Err(
+            StorageError::corrupt("a journal exists but its store is missing"),
+        ),
         // An interrupted creation may already have recorded commit 1. Nothing had been acknowledged at that point.
-        CounterFileState::Missing | CounterFileState::Intact(CounterRecord { number: 1, .. })
+        CommitCounterFileState::Missing
+        | CommitCounterFileState::Intact(CommitCounterRecord { number: 1, .. })
             if loaded.created =>
         {
             Ok(())
         }
-        CounterFileState::Intact(CounterRecord { number, .. }) if loaded.created => {
+        CommitCounterFileState::Intact(CommitCounterRecord { number, .. }) if loaded.created => {
             Err(StorageError::LostStore { commits: number })
         }
-        CounterFileState::Missing => Err(StorageError::Uncounted { what: "missing" }),
-        CounterFileState::Damaged => Err(StorageError::Uncounted { what: "damaged" }),
-        CounterFileState::Intact(CounterRecord { store_id, .. }) if store_id != loaded.store_id => {
+        CommitCounterFileState::Missing => Err(StorageError::Uncounted { what: "missing" }),
+        CommitCounterFileState::Damaged => Err(StorageError::Uncounted { what: "damaged" }),
+        CommitCounterFileState::Intact(CommitCounterRecord { store_id, .. })
+            if store_id != loaded.store_id =>
+        {
             Err(StorageError::ForeignCounter {
                 found: store_id,
                 expected: loaded.store_id,
             })
         }
-        CounterFileState::Intact(CounterRecord { number, .. })
+        CommitCounterFileState::Intact(CommitCounterRecord { number, .. })
             if number > loaded.recovered_commit =>
         {
             Err(StorageError::LostCommits {
@@ -186,7 +189,7 @@ fn check(state: CounterFileState, loaded: &LoadedStore) -> Result<(), StorageErr
                 missing: number - loaded.recovered_commit,
             })
         }
-        CounterFileState::Intact(_) => Ok(()),
+        CommitCounterFileState::Intact(_) => Ok(()),
     }
 }
 
@@ -194,8 +197,8 @@ fn check(state: CounterFileState, loaded: &LoadedStore) -> Result<(), StorageErr
 mod tests {
     use super::*;
 
-    fn counter_record(number: u64) -> CounterRecord {
-        CounterRecord {
+    fn counter_record(number: u64) -> CommitCounterRecord {
+        CommitCounterRecord {
             store_id: 7,
             number,
         }
@@ -207,7 +210,7 @@ mod tests {
         for slots in [[old, new], [new, old], [new, new]] {
             assert_eq!(
                 decode_slots(Some(slots)),
-                CounterFileState::Intact(counter_record(5))
+                CommitCounterFileState::Intact(counter_record(5))
             );
         }
     }
@@ -220,11 +223,11 @@ mod tests {
             corrupt[bit / 8] ^= 1 << (bit % 8);
             assert_eq!(
                 decode_slots(Some([corrupt, old])),
-                CounterFileState::Intact(counter_record(4))
+                CommitCounterFileState::Intact(counter_record(4))
             );
             assert_eq!(
                 decode_slots(Some([corrupt, corrupt])),
-                CounterFileState::Damaged
+                CommitCounterFileState::Damaged
             );
         }
     }
@@ -237,7 +240,7 @@ mod tests {
         slot[CHECKSUM_OFFSET..CHECKSUM_OFFSET + 8].copy_from_slice(&checksum.to_be_bytes());
         assert_eq!(
             decode_slots(Some([slot, slot])),
-            CounterFileState::NewerFormat(FORMAT + 1)
+            CommitCounterFileState::NewerFormat(FORMAT + 1)
         );
     }
 }

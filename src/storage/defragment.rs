@@ -2,7 +2,7 @@
 //! only new rows can reuse; the copy has no free pages. In the file of large values (the blob file), values near the
 //! end move into earlier gaps, so that this file can be truncated.
 
-use super::blobs::{BlobChangeSet, BlobPacker};
+use super::blobs::{BlobChangeSet, BlobDefragmenter};
 use super::panic_guard::{PanicGuard, StoreHealth};
 use super::row_checksum::{copy, copy_mapped};
 use super::snapshot::copy_staged;
@@ -39,7 +39,7 @@ impl Storage {
             let old = self.store_file();
             let from = old.database.begin_read()?;
             let to = PanicGuard::new(new.database.begin_write()?);
-            let mut packer = BlobPacker::new(&self.shared.blobs);
+            let mut packer = BlobDefragmenter::new(&self.shared.blobs);
             // Copy the log first, because values are slices of entries and move with them.
             copy_mapped(&from, &to, LOG, LOG, |_, row| packer.relocate(row))?;
             copy_mapped(&from, &to, META, META, |key, row| match *key {

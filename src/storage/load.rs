@@ -2,7 +2,7 @@
 
 use super::blobs::{BlobRef, split};
 use super::entry::decode_entry_row;
-use super::row_checksum::{ChecksummedTable, RowKey, verify_checksum};
+use super::row_checksum::{ChecksummedTable, PrintableTableKey, verify_checksum};
 use super::tables::{
     BLOBS_KEY, CLUSTER_KEY, COMMIT_KEY, FIRST_INDEX_KEY, FORMAT, FORMAT_KEY, GENERATION_KEY,
     HARD_STATE_KEY, JOURNALED_KEY, KV, KV_STAGED, LEASES, LOG, MEMBER_KEY, MEMBERS, META,
@@ -10,7 +10,7 @@ use super::tables::{
     VERSION_KEY,
 };
 use super::version::{decode_version, size_of_version};
-use super::{LogSize, StorageError, record};
+use super::{RaftLogSizeTracker, StorageError, record};
 use crate::state::{
     KvRecord, KvRevision, MemberRecord, RoleName, StateImage, StateMeta, UserName, Version, v2,
 };
@@ -26,7 +26,7 @@ use std::collections::BTreeMap;
 /// The cluster and the member that a store is expected to belong to. It also holds the initial contents to write if the
 /// store is new.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct StoreIdentity<'a> {
+pub(crate) struct ExpectedStoreIdentity<'a> {
     /// Id of the cluster that the store is expected to belong to. It is 0 if the member joined an existing cluster.
     /// Such a member reads the cluster id from its store.
     pub(crate) cluster_id: u64,
@@ -67,7 +67,7 @@ pub(crate) struct LoadedStore {
     /// That index is `first_index - 1`, even if the term really started earlier.
     pub(crate) terms: Vec<(u64, u64)>,
     /// Approximate total size in bytes of the raft log's entries.
-    pub(crate) log_size: LogSize,
+    pub(crate) log_size: RaftLogSizeTracker,
     /// Unique id of the store.
     pub(crate) store_id: u64,
     /// Sequence number of the store's latest database transaction. This is not raft's commit index.
@@ -88,7 +88,7 @@ pub(crate) struct LoadedStore {
 /// decisions when the store is opened: whether a write-ahead log (journal) belongs to this store, and which records of
 /// that journal must be replayed.
 #[derive(Clone, Copy)]
-pub(super) struct StorePosition {
+pub(super) struct StoreCommitProgress {
     pub(super) store_id: u64,
     /// Sequence number of the store's latest database transaction, or 0 for a new store.
     pub(super) commit: u64,
@@ -103,7 +103,7 @@ pub(super) struct StorePosition {
     pub(super) last_synced_blob: Option<BlobRef>,
 }
 
-impl StorePosition {
+impl StoreCommitProgress {
     /// Returns whether the store has up-to-date information about its two side files: the write-ahead log (journal) and
     /// the file of large values. That information says what each file must at least contain.
     ///
@@ -127,13 +127,13 @@ impl StorePosition {
 /// supported format and belongs to this member.
 pub(super) fn read_position(
     database: &Database,
-    identity: &StoreIdentity<'_>,
-) -> Result<StorePosition, StorageError> {
+    identity: &ExpectedStoreIdentity<'_>,
+) -> Result<StoreCommitProgress, StorageError> {
     let store = database.begin_read()?;
     let meta = match store.open_table(META) {
         Ok(meta) if meta.get(FORMAT_KEY)?.is_some() => MetaTable(meta),
         Ok(_) | Err(TableError::TableDoesNotExist(_)) => {
-            return Ok(StorePosition {
+            return Ok(StoreCommitProgress {
                 store_id: identity.new_store_id,
                 commit: 0,
                 generation: 0,
@@ -145,7 +145,7 @@ pub(super) fn read_position(
     };
     // Check the owner first, so that nothing is written to another member's store.
     check_identity(&store, &meta, identity)?;
-    let position = StorePosition {
+    let position = StoreCommitProgress {
         store_id: meta.number(STORE_ID_KEY)?,
         commit: meta.number(COMMIT_KEY)?,
         generation: meta.number(GENERATION_KEY)?,
@@ -155,7 +155,7 @@ pub(super) fn read_position(
     let witness = position
         .last_synced_blob
         .filter(|_| position.tracks_side_files());
-    Ok(StorePosition {
+    Ok(StoreCommitProgress {
         last_synced_blob: witness,
         ..position
     })
@@ -256,7 +256,7 @@ fn check_indices(loaded: &LoadedStore) -> Result<(), StorageError> {
 /// revision must have at least one change. The changes within a revision must have the sub-revisions 0, 1, 2 and so on.
 /// No change may be newer than the current revision.
 fn check_history(image: &StateImage) -> Result<(), StorageError> {
-    let mut revisions = RevisionSequence::after(image.meta.compact_revision);
+    let mut revisions = RevisionGapChecker::after(image.meta.compact_revision);
     let revision_keys = image.history.keys();
     for at in revision_keys.filter(|at| at.main > image.meta.compact_revision.max(1)) {
         revisions.advance(*at)?;
@@ -272,17 +272,17 @@ fn check_history(image: &StateImage) -> Result<(), StorageError> {
 
 /// Checks the stored key history for gaps. It is given the revision of each stored key change in order, and it reports
 /// an error if a change is missing.
-pub(super) struct RevisionSequence {
+pub(super) struct RevisionGapChecker {
     expected: KvRevision,
 }
 
-impl RevisionSequence {
+impl RevisionGapChecker {
     /// Creates a checker for a history that was compacted at revision `compacted`. The checker expects the next change
     /// to have the first revision above `compacted`.
-    pub(super) fn after(compacted: i64) -> RevisionSequence {
+    pub(super) fn after(compacted: i64) -> RevisionGapChecker {
         // Revision 1 is the empty store and has no changes.
         let main = compacted.max(1) + 1;
-        RevisionSequence {
+        RevisionGapChecker {
             expected: KvRevision { main, sub: 0 },
         }
     }
@@ -325,7 +325,7 @@ impl RevisionSequence {
 fn check_identity(
     store: &ReadTransaction,
     meta: &MetaTable,
-    identity: &StoreIdentity<'_>,
+    identity: &ExpectedStoreIdentity<'_>,
 ) -> Result<(), StorageError> {
     // Check the format first, because no other row of a newer format can be relied on.
     let (found, known) = (meta.format()?, FORMAT);
@@ -376,9 +376,9 @@ fn scan_log(
     first_index: u64,
     before: Option<(u64, u64)>,
     used: &mut Vec<BlobRef>,
-) -> Result<(u64, TermStarts, LogSize), StorageError> {
+) -> Result<(u64, TermStarts, RaftLogSizeTracker), StorageError> {
     let mut last_index = first_index - 1;
-    let mut size = LogSize::default();
+    let mut size = RaftLogSizeTracker::default();
     let mut terms: TermStarts = before.into_iter().collect();
     for row in store.open_table(LOG)?.iter()? {
         let (index, value) = row?;
@@ -420,7 +420,7 @@ fn staged_blobs(store: &ReadTransaction) -> Result<Vec<BlobRef>, StorageError> {
 }
 
 /// Returns the locations of the large values (blobs) that the rows of `table` refer to. Damaged rows are skipped.
-pub(super) fn blobs_in<K: RowKey>(
+pub(super) fn blobs_in<K: PrintableTableKey>(
     table: &impl ReadableTable<K, &'static [u8]>,
     checksum_table: ChecksummedTable<K>,
 ) -> Result<Vec<BlobRef>, StorageError> {
@@ -444,14 +444,14 @@ pub(super) fn stored_image(
 }
 
 /// A read or write transaction from which tables can be opened for reading.
-pub(super) trait TableSource {
+pub(super) trait ReadableTransaction {
     fn open<K: redb::Key + 'static>(
         &self,
         table: TableDefinition<'_, K, &'static [u8]>,
     ) -> Result<impl ReadableTable<K, &'static [u8]>, TableError>;
 }
 
-impl TableSource for ReadTransaction {
+impl ReadableTransaction for ReadTransaction {
     fn open<K: redb::Key + 'static>(
         &self,
         table: TableDefinition<'_, K, &'static [u8]>,
@@ -460,7 +460,7 @@ impl TableSource for ReadTransaction {
     }
 }
 
-impl TableSource for WriteTransaction {
+impl ReadableTransaction for WriteTransaction {
     fn open<K: redb::Key + 'static>(
         &self,
         table: TableDefinition<'_, K, &'static [u8]>,
@@ -472,7 +472,7 @@ impl TableSource for WriteTransaction {
 /// Reads the replicated state from `store`, but leaves out the versions of the keys. The state's metadata is not read
 /// from the store either: the result contains the given `meta`.
 pub(super) fn load_without_versions(
-    store: &impl TableSource,
+    store: &impl ReadableTransaction,
     meta: StateMeta,
 ) -> Result<StateImage, StorageError> {
     let mut image = StateImage {
@@ -506,7 +506,7 @@ pub(super) fn load_without_versions(
 /// Reads the replicated state in the same way as [`stored_image`], except for the state's metadata. The metadata is not
 /// read from the store: the result contains the given `meta`.
 pub(super) fn load_image(
-    store: &impl TableSource,
+    store: &impl ReadableTransaction,
     meta: StateMeta,
     used: &mut Vec<BlobRef>,
 ) -> Result<(StateImage, u64), StorageError> {
@@ -532,7 +532,7 @@ pub(super) fn load_image(
 
 /// Reads the current and removed members, by id.
 pub(super) fn members(
-    store: &impl TableSource,
+    store: &impl ReadableTransaction,
 ) -> Result<BTreeMap<u64, MemberRecord>, StorageError> {
     let mut members = BTreeMap::new();
     each_row(store, MEMBERS, |id, row| {
@@ -543,7 +543,7 @@ pub(super) fn members(
 }
 
 /// Reads the stored state of the v2 API. Returns an empty state if the store has no v2 table.
-fn v2_image(store: &impl TableSource) -> Result<v2::V2StateImage, StorageError> {
+fn v2_image(store: &impl ReadableTransaction) -> Result<v2::V2StateImage, StorageError> {
     let mut image = v2::V2StateImage::default();
     if matches!(store.open(V2), Err(TableError::TableDoesNotExist(_))) {
         return Ok(image);
@@ -558,8 +558,8 @@ fn v2_image(store: &impl TableSource) -> Result<v2::V2StateImage, StorageError> 
     Ok(image)
 }
 
-fn each_row<K: RowKey>(
-    store: &impl TableSource,
+fn each_row<K: PrintableTableKey>(
+    store: &impl ReadableTransaction,
     table: ChecksummedTable<K>,
     mut take: impl FnMut(&K::SelfType<'_>, &[u8]) -> Result<(), StorageError>,
 ) -> Result<(), StorageError> {

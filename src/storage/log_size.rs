@@ -3,14 +3,14 @@
 
 use std::collections::VecDeque;
 
-/// Number of bytes by which the raft log must grow before `LogSize` records another sample of the log's cumulative
+/// Number of bytes by which the raft log must grow before `RaftLogSizeTracker` records another sample of the log's cumulative
 /// size.
 const SAMPLE_BYTES: u64 = 1 << 20;
 
 /// Tracks the approximate size of the raft log in bytes. Instead of the size of every entry, it records the log's
 /// cumulative size about once per megabyte.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct LogSize {
+pub(crate) struct RaftLogSizeTracker {
     /// Total size in bytes of all log entries that have been added so far. It includes the entries that have since been
     /// truncated.
     total: u64,
@@ -21,7 +21,7 @@ pub(crate) struct LogSize {
     samples: VecDeque<(u64, u64)>,
 }
 
-impl LogSize {
+impl RaftLogSizeTracker {
     /// Returns the approximate size in bytes of the entries in the log.
     pub(crate) fn bytes(&self) -> u64 {
         self.total - self.truncated
@@ -78,8 +78,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn tracked_log_size_follows_appends_truncation_and_overwrites() {
-        let mut size = LogSize::default();
+    fn log_size_estimate_is_updated_by_appends_truncations_and_overwrites() {
+        let mut size = RaftLogSizeTracker::default();
         (1..=100).for_each(|index| size.add(index, 500_000));
         assert_eq!(size.bytes(), 50_000_000);
         let first = size.first_within(10_000_000);

@@ -33,14 +33,14 @@ pub use snapshot::restore::RestoreError;
 
 pub(crate) use commit_counter::CommitCounter;
 pub(crate) use defragment::DefragmentedStore;
-pub(crate) use load::{LoadedStore, StoreIdentity};
-pub(crate) use log_size::LogSize;
+pub(crate) use load::{ExpectedStoreIdentity, LoadedStore};
+pub(crate) use log_size::RaftLogSizeTracker;
 pub(crate) use record::conf_state;
 pub(crate) use snapshot::{SnapshotCursor, StoreSnapshot, part};
-pub(crate) use transaction::{Durability, StoreTransaction, WriteTables};
+pub(crate) use transaction::{CommitDurability, StoreTransaction, TransactionTables};
 
 use crate::state::StateImage;
-use blobs::{BlobCloseGuard, BlobFile};
+use blobs::{BlobFile, BlobFileSyncGuard};
 use journal::Journal;
 use panic_guard::StoreHealth;
 use protobuf::Message as _;
@@ -51,7 +51,7 @@ use rows::{bulk_insert, entry, record, row_checksum, version};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use store_file::StoreFile;
-use transaction::SharedWriteState;
+use transaction::SharedTransactionState;
 
 pub use crate::deprecated::storage::*;
 
@@ -60,12 +60,12 @@ pub use crate::deprecated::storage::*;
 pub(crate) struct Storage {
     /// Guard that syncs the blob file, which holds the large values, when the guard is dropped. The guard is the first
     /// field of the struct, so that it is dropped before the database.
-    _close_guard: Arc<BlobCloseGuard>,
+    _close_guard: Arc<BlobFileSyncGuard>,
     /// The open database file. Defragmentation replaces it.
     store_file: Arc<Mutex<Arc<StoreFile>>>,
     /// Size of redb's cache in bytes.
     cache_bytes: usize,
-    shared: SharedWriteState,
+    shared: SharedTransactionState,
     health: StoreHealth,
 }
 
@@ -90,7 +90,7 @@ impl Storage {
         backend: impl redb::StorageBackend,
         journal: impl redb::StorageBackend,
         blobs: impl redb::StorageBackend,
-        identity: &StoreIdentity<'_>,
+        identity: &ExpectedStoreIdentity<'_>,
         cache_bytes: usize,
     ) -> Result<(Storage, LoadedStore), StorageError> {
         let health = StoreHealth::default();
@@ -105,7 +105,7 @@ impl Storage {
         backend: impl redb::StorageBackend,
         journal: Box<dyn redb::StorageBackend>,
         blobs: BlobFile,
-        identity: &StoreIdentity<'_>,
+        identity: &ExpectedStoreIdentity<'_>,
         cache_bytes: usize,
         health: &StoreHealth,
     ) -> Result<(Storage, LoadedStore), StorageError> {
@@ -119,13 +119,13 @@ impl Storage {
         blobs.verify_witness(position.last_synced_blob)?;
         let orphaned = created && !journal.is_blank();
         let storage = Storage {
-            _close_guard: Arc::new(BlobCloseGuard {
+            _close_guard: Arc::new(BlobFileSyncGuard {
                 blobs: blobs.clone(),
                 health: health.clone(),
             }),
             store_file: Arc::new(Mutex::new(Arc::clone(&store_file))),
             cache_bytes,
-            shared: SharedWriteState {
+            shared: SharedTransactionState {
                 last_commit: Arc::new(AtomicU64::new(position.commit)),
                 kv_bytes: Arc::default(),
                 journal: Arc::new(Mutex::new(journal)),
@@ -136,7 +136,7 @@ impl Storage {
         };
         let recovered_commit = records.last().map_or(position.commit, |last| last.commit);
         if created {
-            let transaction = storage.begin(Durability::Synced)?;
+            let transaction = storage.begin(CommitDurability::Synced)?;
             transaction.tables().create(identity)?;
             transaction.commit()?;
         } else {
@@ -169,7 +169,10 @@ impl Storage {
     ///
     /// # Errors
     /// Returns [`StorageError::Failed`] on a disk error.
-    pub(crate) fn begin(&self, durability: Durability) -> Result<StoreTransaction, StorageError> {
+    pub(crate) fn begin(
+        &self,
+        durability: CommitDurability,
+    ) -> Result<StoreTransaction, StorageError> {
         self.health.guard(|| {
             let (shared, health) = (self.shared.clone(), self.health.clone());
             StoreTransaction::begin(&self.store_file().database, durability, shared, health)

@@ -131,7 +131,7 @@ mod tests {
     use crate::platform::REPLACE;
 
     #[test]
-    fn panic_poisons_the_store() {
+    fn panic_in_redb_makes_later_store_operations_fail() {
         let health = StoreHealth::default();
         assert_eq!(health.guard(|| Ok(1)).unwrap(), 1);
         let broken = health.guard::<()>(|| panic!("page {}", 7)).unwrap_err();
@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn panic_in_drop_is_caught() {
+    fn panic_guard_catches_a_panic_while_dropping_its_value() {
         struct PanicsOnDrop;
         impl Drop for PanicsOnDrop {
             fn drop(&mut self) {

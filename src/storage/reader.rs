@@ -15,7 +15,7 @@ use std::sync::Arc;
 
 /// Read-only snapshot of the `kv` table, backed by one redb read transaction. It also gives access to the large values
 /// that the table's rows keep in the blob file.
-pub(super) struct KvTableView {
+pub(super) struct KvTableSnapshot {
     rows: PanicGuard<ReadOnlyTable<(i64, i64), &'static [u8]>>,
     blobs: BlobReader,
     /// Keeps the redb database open, because closing the database would end this snapshot's read transaction. Rust
@@ -23,7 +23,7 @@ pub(super) struct KvTableView {
     _store_file: Arc<StoreFile>,
 }
 
-impl KvTableView {
+impl KvTableSnapshot {
     /// Opens a read-only snapshot of the `kv` table, as the latest store transaction left it.
     ///
     /// Create the reader `blobs` before calling this function. The table refers to large values in the blob file, and
@@ -31,9 +31,9 @@ impl KvTableView {
     pub(super) fn open(
         store_file: Arc<StoreFile>,
         blobs: BlobReader,
-    ) -> Result<KvTableView, StorageError> {
+    ) -> Result<KvTableSnapshot, StorageError> {
         let rows = store_file.database.begin_read()?.open_table(KV)?;
-        Ok(KvTableView {
+        Ok(KvTableSnapshot {
             rows: PanicGuard::new(rows),
             blobs,
             _store_file: store_file,
@@ -44,7 +44,7 @@ impl KvTableView {
 /// Reads the values of keys as they were at one applied index. The reader does not see the effects of log entries that
 /// are applied after that index.
 pub struct KvValueReader {
-    stored: Arc<KvTableView>,
+    stored: Arc<KvTableSnapshot>,
     /// Key versions that are still in the in-memory write buffer. They are newer than the snapshot of the `kv` table in
     /// the field `stored`.
     buffered: OrdMap<KvRevision, KvRecord>,
@@ -53,7 +53,7 @@ pub struct KvValueReader {
 
 impl KvValueReader {
     pub(super) fn new(
-        stored: Arc<KvTableView>,
+        stored: Arc<KvTableSnapshot>,
         buffered: OrdMap<KvRevision, KvRecord>,
         health: StoreHealth,
     ) -> KvValueReader {

@@ -2,7 +2,7 @@
 
 use super::StorageError;
 use super::panic_guard::{PanicGuard, StoreHealth};
-use super::tracked_backend::TrackedBackend;
+use super::tracked_backend::SizeTrackingBackend;
 use redb::{Database, StorageBackend};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -21,7 +21,7 @@ impl StoreFile {
         health: &StoreHealth,
     ) -> Result<StoreFile, StorageError> {
         let (backend, size) =
-            TrackedBackend::new(backend, health.clone()).map_err(redb::Error::Io)?;
+            SizeTrackingBackend::new(backend, health.clone()).map_err(redb::Error::Io)?;
         let database = Database::builder()
             .set_cache_size(cache_bytes)
             // By default, redb does not verify the pages of a file that was closed cleanly.

@@ -9,19 +9,19 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 #[derive(Debug)]
-pub(super) struct TrackedBackend<B> {
+pub(super) struct SizeTrackingBackend<B> {
     inner: B,
     size: Arc<AtomicU64>,
     health: StoreHealth,
 }
 
-impl<B: StorageBackend> TrackedBackend<B> {
+impl<B: StorageBackend> SizeTrackingBackend<B> {
     /// Wraps the redb storage backend `inner`. Returns the wrapper, and a shared counter that always holds the current
     /// file size in bytes.
     pub(super) fn new(inner: B, health: StoreHealth) -> io::Result<(Self, Arc<AtomicU64>)> {
         let size = Arc::new(AtomicU64::new(inner.len()?));
         Ok((
-            TrackedBackend {
+            SizeTrackingBackend {
                 inner,
                 size: Arc::clone(&size),
                 health,
@@ -38,7 +38,7 @@ impl<B: StorageBackend> TrackedBackend<B> {
     }
 }
 
-impl<B: StorageBackend> StorageBackend for TrackedBackend<B> {
+impl<B: StorageBackend> StorageBackend for SizeTrackingBackend<B> {
     fn len(&self) -> io::Result<u64> {
         self.inner.len()
     }

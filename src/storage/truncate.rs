@@ -2,10 +2,10 @@
 
 use super::tables::{FIRST_INDEX_KEY, LOG, PREVIOUS_TERM_KEY};
 use super::transaction::{get_or_open, release_entry_blob};
-use super::{StorageError, WriteTables};
+use super::{StorageError, TransactionTables};
 use std::ops::Range;
 
-impl WriteTables<'_> {
+impl TransactionTables<'_> {
     /// Removes the entries in `indices` from the start of the raft log. `term` is the term of the last removed entry.
     /// The store keeps that term, because raft still needs it to check that this member's log matches the leader's log.
     ///

@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn txn_op_responses_report_the_new_revision_from_the_first_write_on() {
+    fn txn_operations_report_old_revision_before_first_write_and_new_revision_after() {
         let read = || TxnOpResponse::Range(RangeResult::default());
         let put = || TxnOpResponse::Put(None);
         check(vec![], &[]);

@@ -23,7 +23,7 @@ const WORKERS: usize = 4;
 const CALLS: usize = 120;
 
 #[test]
-fn unrelated_auth_changes_cause_no_errors_and_at_most_halve_throughput() {
+fn unrelated_auth_changes_do_not_fail_or_greatly_slow_client_requests() {
     let cluster = GatehouseCluster::start(3, &["--bcrypt-cost=4"]);
     let (root, _) = set_up_auth(&cluster.addresses());
     root.run("role grant-permission reader readwrite foo fop")

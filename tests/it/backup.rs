@@ -2,7 +2,7 @@
 
 use crate::client::{GrpcTestClient, block_on, grpc_error};
 use crate::cluster::assert_members_agree;
-use crate::etcdctl::{Etcdctl, set_up_auth};
+use crate::etcdctl::{EtcdctlRunner, set_up_auth};
 use crate::harness::{GatehouseCluster, GatehouseMember, gatehouse, run_to_exit};
 use gatehouse::pb::etcdserverpb as pb;
 use std::fs;
@@ -33,7 +33,7 @@ pub(crate) fn assert_failed(output: &Output, expected: &str) {
 }
 
 #[test]
-fn restored_cluster_has_backup_data_and_rejects_old_tokens() {
+fn cluster_restored_from_backup_has_the_data_but_rejects_old_tokens() {
     let old = GatehouseCluster::start(1, &["--bcrypt-cost=4"]);
     let (root, alice) = set_up_auth(&old.addresses());
     root.run("put foo 1").assert_stdout("OK\n");
@@ -76,7 +76,7 @@ fn restored_cluster_has_backup_data_and_rejects_old_tokens() {
     for member in &mut new.members {
         member.wait_until_ready(1);
     }
-    let ctl = Etcdctl::user(&new.addresses(), "alice:alicepw");
+    let ctl = EtcdctlRunner::user(&new.addresses(), "alice:alicepw");
     ctl.run("get foo").assert_stdout("foo\n2\n");
     assert!(ctl.run("lease list").stdout.starts_with("found 1 leases"));
     block_on(async {
@@ -131,7 +131,7 @@ fn backup_in_legacy_format_is_restored() {
     assert!(restored.status.success(), "{restored:?}");
     new.members[0].start();
     new.members[0].wait_until_ready(1);
-    let root = Etcdctl::user(&new.addresses(), "root:rootpw");
+    let root = EtcdctlRunner::user(&new.addresses(), "root:rootpw");
     root.run("get gone").assert_stdout("gone\n4\n");
     root.run("get gone --rev 6").assert_stdout("gone\n3\n");
     let alice = root.with_user("alice:alicepw");
@@ -141,7 +141,7 @@ fn backup_in_legacy_format_is_restored() {
 #[test]
 fn invalid_backup_is_rejected_and_leaves_no_files() {
     let old = GatehouseCluster::start(1, &[]);
-    let ctl = Etcdctl::anonymous(&old.addresses());
+    let ctl = EtcdctlRunner::anonymous(&old.addresses());
     ctl.run("put foo secret").assert_stdout("OK\n");
     let backup = old.directory().join("backup.db");
     let save = format!("snapshot save {}", backup.display());
@@ -178,11 +178,11 @@ fn invalid_backup_is_rejected_and_leaves_no_files() {
 /// A cluster that has lost its quorum cannot serve a backup. The operator can still restore the cluster, by making a
 /// backup from the data directory of one member.
 #[test]
-fn cluster_without_quorum_is_restored_from_one_data_directory() {
+fn cluster_that_lost_quorum_can_be_restored_from_one_members_data_directory() {
     let mut old = GatehouseCluster::start(3, &["--bcrypt-cost=4"]);
     let (root, _) = set_up_auth(&old.addresses());
     root.run("put foo 1").assert_stdout("OK\n");
-    let last = Etcdctl::user(&old.members[0].address(), "root:rootpw");
+    let last = EtcdctlRunner::user(&old.members[0].address(), "root:rootpw");
     last.run("get foo").assert_stdout("foo\n1\n");
     let backup = old.directory().join("backup.db");
     let save = |data_dir: &Path| {
@@ -211,21 +211,21 @@ fn cluster_without_quorum_is_restored_from_one_data_directory() {
     assert!(restored.status.success(), "{restored:?}");
     new.members[0].start();
     new.members[0].wait_until_ready(1);
-    let ctl = Etcdctl::user(&new.addresses(), "alice:alicepw");
+    let ctl = EtcdctlRunner::user(&new.addresses(), "alice:alicepw");
     ctl.run("get foo").assert_stdout("foo\n1\n");
 }
 
 /// With auth enabled, a member needs a quorum to verify that the caller of Snapshot is an administrator. With auth
 /// disabled, there is nothing to verify.
 #[test]
-fn member_without_quorum_serves_snapshot_rpc_only_with_auth_disabled() {
+fn snapshot_rpc_works_without_quorum_only_while_auth_is_disabled() {
     let mut old = GatehouseCluster::start(3, &["--bcrypt-cost=4"]);
     let backup = old.directory().join("backup.db");
     let save = format!("snapshot save {}", backup.display());
-    Etcdctl::anonymous(&old.addresses())
+    EtcdctlRunner::anonymous(&old.addresses())
         .run("put foo 1")
         .assert_stdout("OK\n");
-    let survivor = Etcdctl::anonymous(&old.members[0].address());
+    let survivor = EtcdctlRunner::anonymous(&old.members[0].address());
     survivor.run("get foo").assert_stdout("foo\n1\n");
     for at in [1, 2] {
         old.members[at].kill();
@@ -238,7 +238,7 @@ fn member_without_quorum_serves_snapshot_rpc_only_with_auth_disabled() {
     assert!(restored.status.success(), "{restored:?}");
     new.members[0].start();
     new.members[0].wait_until_ready(1);
-    Etcdctl::anonymous(&new.addresses())
+    EtcdctlRunner::anonymous(&new.addresses())
         .run("get foo")
         .assert_stdout("foo\n1\n");
 

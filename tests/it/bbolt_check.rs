@@ -2,7 +2,7 @@
 //! tool is not installed, the test prints a notice and passes.
 
 use crate::client::{GrpcTestClient, block_on};
-use crate::etcdctl::Etcdctl;
+use crate::etcdctl::EtcdctlRunner;
 use crate::harness::{GatehouseCluster, run_to_exit, scratch_dir};
 use crate::rng::Rng;
 use gatehouse::pb::etcdserverpb as pb;
@@ -68,7 +68,7 @@ fn snapshots_pass_bbolt_check() {
         let mut rng = Rng::new(seed);
         let member = GatehouseCluster::start_in_memory(&[]);
         let client = GrpcTestClient::anonymous(&member.addresses());
-        let ctl = Etcdctl::anonymous(&member.addresses());
+        let ctl = EtcdctlRunner::anonymous(&member.addresses());
         for _ in 0..SNAPSHOTS {
             let saved = ctl.run(&format!("snapshot save {}", file.display()));
             assert_eq!(saved.code, 0, "{saved:?}");

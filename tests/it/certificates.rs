@@ -1,6 +1,6 @@
 //! Tests of client TLS, peer TLS and client certificate authentication.
 
-use crate::etcdctl::{Etcdctl, set_up_auth_with};
+use crate::etcdctl::{EtcdctlRunner, set_up_auth_with};
 use crate::harness::{GatehouseCluster, free_port, gatehouse, run_to_exit};
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
@@ -31,14 +31,14 @@ fn start_tls_cluster(size: usize, certificate: &Path) -> GatehouseCluster {
 }
 
 /// Returns an `etcdctl` wrapper that connects to `cluster` with the client certificate `name`.
-pub(crate) fn etcdctl_with_cert(cluster: &GatehouseCluster, name: &str) -> Etcdctl {
+pub(crate) fn etcdctl_with_cert(cluster: &GatehouseCluster, name: &str) -> EtcdctlRunner {
     let flags =
         format!("--cacert={TLS_DIR}/ca.crt --cert={TLS_DIR}/{name}.crt --key={TLS_DIR}/{name}.key");
-    Etcdctl::anonymous(&cluster.client_urls()).with_flags(&flags)
+    EtcdctlRunner::anonymous(&cluster.client_urls()).with_flags(&flags)
 }
 
 #[test]
-fn client_certificate_cn_identifies_a_caller_that_sends_no_token() {
+fn caller_without_token_is_identified_by_common_name_of_its_certificate() {
     let cluster = start_tls_cluster(3, Path::new(&format!("{TLS_DIR}/member.crt")));
     let alice = etcdctl_with_cert(&cluster, "alice");
     alice.run("put foo bar").assert_stdout("OK\n");
@@ -51,7 +51,8 @@ fn client_certificate_cn_identifies_a_caller_that_sends_no_token() {
         .run("get foo")
         .assert_error(1, "etcdserver: user name is empty");
     root.run("put foo baz").assert_stdout("OK\n");
-    let no_certificate = Etcdctl::anonymous(&format!("https://{}", cluster.members[0].address()));
+    let no_certificate =
+        EtcdctlRunner::anonymous(&format!("https://{}", cluster.members[0].address()));
     let refused = no_certificate.with_flags(&format!(
         "--cacert={TLS_DIR}/ca.crt --dial-timeout=1s --command-timeout=2s"
     ));
@@ -180,10 +181,10 @@ fn auto_tls_generates_certificates_that_survive_restart() {
     };
     let generated = certificate(&cluster);
     let path = cluster.members[0].data_dir.join("fixtures/client/cert.pem");
-    let verifying = Etcdctl::anonymous(&cluster.members[0].client_url())
+    let verifying = EtcdctlRunner::anonymous(&cluster.members[0].client_url())
         .with_flags(&format!("--cacert={}", path.display()));
     verifying.run("put foo bar").assert_stdout("OK\n");
-    let insecure = Etcdctl::anonymous(&cluster.client_urls());
+    let insecure = EtcdctlRunner::anonymous(&cluster.client_urls());
     let insecure = insecure.with_flags("--insecure-transport=false --insecure-skip-tls-verify");
     insecure.run("get foo").assert_stdout("foo\nbar\n");
     cluster.members[0].kill();
@@ -302,7 +303,7 @@ fn peer_port_does_not_serve_clients() {
     let cluster = start_tls_cluster(1, Path::new(&format!("{TLS_DIR}/member.crt")));
     let port = cluster.members[0].peer_url();
     let short_timeouts = "--dial-timeout=1s --command-timeout=1s";
-    let no_certificate = Etcdctl::anonymous(&port)
+    let no_certificate = EtcdctlRunner::anonymous(&port)
         .with_flags(&format!("--cacert={TLS_DIR}/ca.crt {short_timeouts}"))
         .run("get foo");
     assert!(

@@ -88,7 +88,7 @@ fn environment_variables_set_flags_and_command_line_overrides_them() {
 }
 
 #[test]
-fn port_in_use_error_names_the_address() {
+fn error_for_a_port_already_in_use_includes_the_address() {
     let cluster = GatehouseCluster::prepare(1, &[]);
     let member = &cluster.members[0];
     let port: u16 = member
@@ -149,7 +149,7 @@ fn empty_environment_variable_is_ignored() {
 }
 
 #[test]
-fn member_refuses_to_start_in_etcd_data_directory() {
+fn member_refuses_to_start_on_a_data_directory_written_by_etcd() {
     let cluster = GatehouseCluster::prepare(1, &[]);
     let member = &cluster.members[0];
     std::fs::create_dir_all(member.data_dir.join("member/snap")).unwrap();

@@ -1,7 +1,7 @@
 //! Tests automatic compaction through `etcdctl`, on Gatehouse and on etcd.
 
 use crate::etcd::{EtcdCluster, EtcdVersion};
-use crate::etcdctl::Etcdctl;
+use crate::etcdctl::EtcdctlRunner;
 use crate::harness::{GatehouseCluster, eventually, scratch_dir};
 use std::time::{Duration, Instant};
 
@@ -11,7 +11,7 @@ const RETENTION: Duration = Duration::from_secs(2);
 /// Returns the error messages of two reads at revisions that automatic compaction has removed. Before each read, the
 /// function writes a key several times, and waits until automatic compaction has reached the newest revision.
 fn compacted_read_errors(address: &str) -> Vec<String> {
-    let ctl = Etcdctl::anonymous(address);
+    let ctl = EtcdctlRunner::anonymous(address);
     let mut newest = 1;
     let mut errors = Vec::new();
     for _ in 0..2 {
@@ -40,7 +40,7 @@ fn compacted_read_errors(address: &str) -> Vec<String> {
 }
 
 #[test]
-fn auto_compaction_removes_revisions_past_retention_like_etcd() {
+fn auto_compaction_removes_revisions_older_than_the_retention_period() {
     let cluster = GatehouseCluster::start(1, &[FLAG]);
     let ours = compacted_read_errors(&cluster.members[0].address());
     let compacted = "Error: etcdserver: mvcc: required revision has been compacted";

@@ -2,14 +2,14 @@
 //! raft alone would never notice.
 
 use crate::backup::restore_command;
-use crate::etcdctl::Etcdctl;
+use crate::etcdctl::EtcdctlRunner;
 use crate::harness::{GatehouseCluster, eventually, run_to_exit};
 use std::path::PathBuf;
 
 /// Starts a single-member cluster, sets `foo` to `value`, and returns the cluster and the path of its backup.
 fn cluster_with_backup(value: &str) -> (GatehouseCluster, PathBuf) {
     let cluster = GatehouseCluster::start(1, &[]);
-    let ctl = Etcdctl::anonymous(&cluster.addresses());
+    let ctl = EtcdctlRunner::anonymous(&cluster.addresses());
     ctl.run(&format!("put foo {value}")).assert_stdout("OK\n");
     let backup = cluster.directory().join("backup.db");
     let save = format!("snapshot save {}", backup.display());
@@ -18,7 +18,7 @@ fn cluster_with_backup(value: &str) -> (GatehouseCluster, PathBuf) {
 }
 
 #[test]
-fn diverged_member_fails_initial_corruption_check_and_triggers_corrupt_alarm() {
+fn corruption_checks_detect_a_member_whose_data_differs_from_its_peers() {
     let ((_right, right), (_wrong, wrong)) =
         (cluster_with_backup("right"), cluster_with_backup("wrong"));
     let mut cluster =
@@ -38,7 +38,7 @@ fn diverged_member_fails_initial_corruption_check_and_triggers_corrupt_alarm() {
     assert_eq!(diverged.wait_for_exit().code(), Some(1));
     let log = diverged.log();
     assert!(log.contains("the data of this member is corrupt"), "{log}");
-    let ctl = Etcdctl::anonymous(&first.address());
+    let ctl = EtcdctlRunner::anonymous(&first.address());
     ctl.run("get foo").assert_stdout("foo\nright\n");
 
     first.kill();

@@ -2,7 +2,7 @@
 
 use crate::certificates::{TLS_DIR, etcdctl_with_cert};
 use crate::etcd::EtcdVersion;
-use crate::etcdctl::Etcdctl;
+use crate::etcdctl::EtcdctlRunner;
 use crate::harness::{
     GatehouseCluster, GatehouseMember, WAIT_TIMEOUT, free_port, gatehouse, run_to_exit,
 };
@@ -49,7 +49,7 @@ impl StandaloneMember {
     fn start_and_check(&mut self, command: Command) {
         self.0.members[0].start_with(command);
         self.0.members[0].wait_until_ready(1);
-        let etcdctl = Etcdctl::anonymous(&self.0.addresses());
+        let etcdctl = EtcdctlRunner::anonymous(&self.0.addresses());
         etcdctl.run("put foo bar").assert_stdout("OK\n");
         assert!(self.member().data_dir.join("member.redb").exists());
     }
@@ -274,7 +274,7 @@ fn cluster_forms_when_one_of_two_peer_urls_is_unreachable() {
     for member in &mut cluster.members {
         member.wait_until_ready(1);
     }
-    let etcdctl = Etcdctl::anonymous(&cluster.addresses());
+    let etcdctl = EtcdctlRunner::anonymous(&cluster.addresses());
     let listed = etcdctl.run("member list").stdout;
     assert!(
         listed.contains(&unreachable) && listed.contains(&urls[1]),
@@ -338,7 +338,7 @@ fn member_started_by_debian_systemd_unit_reports_readiness() {
     let mut message = [0; 64];
     let length = systemd.recv(&mut message).unwrap();
     assert_eq!(message[..length].trim_ascii_end(), b"READY=1");
-    let etcdctl = Etcdctl::anonymous(&standalone.0.addresses());
+    let etcdctl = EtcdctlRunner::anonymous(&standalone.0.addresses());
     etcdctl.run("put foo bar").assert_stdout("OK\n");
 }
 
@@ -362,7 +362,7 @@ fn read_frames_until_close(address: &str) -> Vec<(u8, Vec<u8>)> {
 }
 
 #[test]
-fn stream_limit_and_keepalive_flags_apply_to_http2_connections() {
+fn flags_for_max_concurrent_streams_and_keepalive_apply_to_http2_connections() {
     const SETTINGS: u8 = 4;
     const PING: u8 = 6;
     let flags = [

@@ -3,7 +3,7 @@
 use crate::backup::{assert_failed, restore_command};
 use crate::client::{GrpcTestClient, block_on};
 use crate::etcd::{EtcdCluster, EtcdVersion};
-use crate::etcdctl::{Etcdctl, set_up_auth};
+use crate::etcdctl::{EtcdctlRunner, set_up_auth};
 use crate::harness::{GatehouseCluster, free_port, gatehouse, run_to_exit, scratch_dir};
 use gatehouse::pb::{authpb, etcdserverpb as pb, mvccpb};
 use pb::request_op::Request;
@@ -12,12 +12,12 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// A `DataDump` reads all keys at a sample of past revisions. This is the number of revisions from one sample to the
+/// A `ClusterDataDump` reads all keys at a sample of past revisions. This is the number of revisions from one sample to the
 /// next.
 const REVISION_STEP: usize = 37;
 
 /// Dump of a server's keys, leases, users and roles, as read by `root`.
-struct DataDump {
+struct ClusterDataDump {
     /// Maps a revision to all key-value pairs that existed at that revision. The map covers the current revision and a
     /// sample of earlier revisions.
     keys: BTreeMap<i64, Vec<mvccpb::KeyValue>>,
@@ -28,12 +28,12 @@ struct DataDump {
     roles: BTreeMap<String, Vec<authpb::Permission>>,
 }
 
-impl DataDump {
+impl ClusterDataDump {
     /// Asserts that `self` and `other` are equal. Also asserts that the dumps hold many keys and revisions, so that
     /// nearly empty dumps cannot pass.
     #[track_caller]
-    fn assert_same_as(&self, other: &DataDump) {
-        let revisions = |dump: &DataDump| dump.keys.keys().copied().collect::<Vec<_>>();
+    fn assert_same_as(&self, other: &ClusterDataDump) {
+        let revisions = |dump: &ClusterDataDump| dump.keys.keys().copied().collect::<Vec<_>>();
         assert!(
             self.keys.len() > 5,
             "the dump must cover more than five revisions"
@@ -53,7 +53,7 @@ impl DataDump {
 
     /// Reads all keys, leases, users and roles through `root`, a client that is logged in as the administrator. The
     /// keys are also read at a sample of past revisions, starting at revision `oldest`.
-    async fn read(root: &GrpcTestClient, oldest: i64) -> DataDump {
+    async fn read(root: &GrpcTestClient, oldest: i64) -> ClusterDataDump {
         let everything = |revision| pb::RangeRequest {
             key: vec![0].into(),
             range_end: vec![0].into(),
@@ -87,7 +87,7 @@ impl DataDump {
             let request = pb::AuthRoleGetRequest { role: role.clone() };
             roles.insert(role, root.role_get(request).await.unwrap().perm);
         }
-        DataDump {
+        ClusterDataDump {
             keys,
             leases,
             users,
@@ -221,12 +221,12 @@ fn data_survives_migration_from_etcd_and_back() {
     let dump = |address: &str| {
         block_on(async {
             let root = as_root(address).await;
-            DataDump::read(&root, oldest).await
+            ClusterDataDump::read(&root, oldest).await
         })
     };
     let before = dump(&address);
     before.assert_same_as(&dump(&new.addresses()));
-    let alice = Etcdctl::user(&new.addresses(), "alice:alicepw");
+    let alice = EtcdctlRunner::user(&new.addresses(), "alice:alicepw");
     alice.run("get foo --print-value-only").assert_stdout("");
     alice
         .run("put foo 1")
@@ -247,7 +247,7 @@ fn data_survives_migration_from_etcd_and_back() {
     assert_eq!(root.run(&save).code, 0);
     let etcd = restore_etcd(&backup);
     before.assert_same_as(&dump(&etcd.address()));
-    let alice = Etcdctl::user(&etcd.address(), "alice:alicepw");
+    let alice = EtcdctlRunner::user(&etcd.address(), "alice:alicepw");
     alice
         .run("put foo 1")
         .assert_error(1, "etcdserver: permission denied");
@@ -271,7 +271,7 @@ fn snapshots_of_etcd_3_4_and_3_6_are_restored() {
             snapshot_status(&testdata_path(name), "json")
         );
         let new = restore_gatehouse(&copy);
-        let alice = Etcdctl::user(&new.addresses(), "alice:alicepw");
+        let alice = EtcdctlRunner::user(&new.addresses(), "alice:alicepw");
         alice.run("put /app/x 1").assert_stdout("OK\n");
         alice
             .with_user("root:rootpw")

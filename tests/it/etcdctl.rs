@@ -51,16 +51,16 @@ impl EtcdctlOutput {
 
 /// Helper that runs `etcdctl` commands. It passes the same endpoints, user and flags to every command.
 #[derive(Clone)]
-pub(crate) struct Etcdctl {
+pub(crate) struct EtcdctlRunner {
     endpoints: String,
     user: Option<String>,
     flags: Vec<String>,
 }
 
-impl Etcdctl {
+impl EtcdctlRunner {
     /// Creates an `etcdctl` runner that connects to `endpoints` and sends no credentials.
-    pub(crate) fn anonymous(endpoints: &str) -> Etcdctl {
-        Etcdctl {
+    pub(crate) fn anonymous(endpoints: &str) -> EtcdctlRunner {
+        EtcdctlRunner {
             endpoints: endpoints.to_owned(),
             user: None,
             flags: Vec::new(),
@@ -68,26 +68,26 @@ impl Etcdctl {
     }
 
     /// Adds the space-separated `flags` to every command.
-    pub(crate) fn with_flags(mut self, flags: &str) -> Etcdctl {
+    pub(crate) fn with_flags(mut self, flags: &str) -> EtcdctlRunner {
         self.flags.extend(flags.split(' ').map(ToOwned::to_owned));
         self
     }
 
     /// Returns a copy of this runner that connects to `endpoints`.
-    pub(crate) fn with_endpoints(&self, endpoints: &str) -> Etcdctl {
-        Etcdctl {
+    pub(crate) fn with_endpoints(&self, endpoints: &str) -> EtcdctlRunner {
+        EtcdctlRunner {
             endpoints: endpoints.to_owned(),
             ..self.clone()
         }
     }
 
     /// Creates an `etcdctl` runner that logs in as `user`. The argument has the form `NAME:PASSWORD`.
-    pub(crate) fn user(endpoints: &str, user: &str) -> Etcdctl {
-        Etcdctl::anonymous(endpoints).with_user(user)
+    pub(crate) fn user(endpoints: &str, user: &str) -> EtcdctlRunner {
+        EtcdctlRunner::anonymous(endpoints).with_user(user)
     }
 
     /// Sets the user to log in as, given as `NAME:PASSWORD`.
-    pub(crate) fn with_user(mut self, user: &str) -> Etcdctl {
+    pub(crate) fn with_user(mut self, user: &str) -> EtcdctlRunner {
         self.user = Some(user.to_owned());
         self
     }
@@ -218,13 +218,13 @@ impl Drop for EtcdctlProcess {
 ///
 /// The user `root` has the password `rootpw`. The user `alice` has the password `alicepw`, and may read the keys in
 /// `[foo, fop)`. Returns `etcdctl` runners for `root` and `alice`, in that order.
-pub(crate) fn set_up_auth(endpoints: &str) -> (Etcdctl, Etcdctl) {
-    set_up_auth_with(&Etcdctl::anonymous(endpoints))
+pub(crate) fn set_up_auth(endpoints: &str) -> (EtcdctlRunner, EtcdctlRunner) {
+    set_up_auth_with(&EtcdctlRunner::anonymous(endpoints))
 }
 
 /// Creates the standard test users `root` and `alice`, and enables auth. The commands are run through `anonymous`, so
 /// they use its endpoints and flags. Returns `etcdctl` runners for `root` and `alice`, in that order.
-pub(crate) fn set_up_auth_with(anonymous: &Etcdctl) -> (Etcdctl, Etcdctl) {
+pub(crate) fn set_up_auth_with(anonymous: &EtcdctlRunner) -> (EtcdctlRunner, EtcdctlRunner) {
     anonymous
         .run("user add root:rootpw")
         .assert_stdout("User root created\n");

@@ -1,7 +1,7 @@
 //! Tests of members that start with a missing or inconsistent data directory. A member without data may be new, or may
 //! have been part of the cluster and lost its data.
 
-use crate::etcdctl::Etcdctl;
+use crate::etcdctl::EtcdctlRunner;
 use crate::harness::{GatehouseCluster, GatehouseMember, WAIT_TIMEOUT, eventually};
 use crate::http::client::http_request;
 use std::fs;
@@ -16,7 +16,7 @@ fn wait_for_waiting_message(member: &GatehouseMember, times: usize) {
 }
 
 #[test]
-fn member_without_data_reports_that_it_is_waiting_for_a_quorum_of_peers() {
+fn member_with_empty_data_directory_reports_that_it_waits_for_its_peers() {
     let mut cluster = GatehouseCluster::prepare(3, &[]);
     let path = cluster.members[0].data_dir.with_extension("notify");
     let systemd = UnixDatagram::bind(&path).unwrap();
@@ -43,7 +43,7 @@ fn member_without_data_reports_that_it_is_waiting_for_a_quorum_of_peers() {
         (health.status, &health.json()["reason"]),
         (503, &message.clone().into())
     );
-    let output = Etcdctl::anonymous(&address).run("get key");
+    let output = EtcdctlRunner::anonymous(&address).run("get key");
     assert_ne!(output.code, 0, "{}", output.stdout);
     // The member keeps repeating the log line.
     wait_for_waiting_message(&cluster.members[0], 2);
@@ -57,7 +57,7 @@ fn member_without_data_reports_that_it_is_waiting_for_a_quorum_of_peers() {
         }
     }
     cluster.members[0].wait_until_ready(1);
-    Etcdctl::anonymous(&cluster.client_urls())
+    EtcdctlRunner::anonymous(&cluster.client_urls())
         .run("put key value")
         .assert_stdout("OK\n");
 }
@@ -65,9 +65,9 @@ fn member_without_data_reports_that_it_is_waiting_for_a_quorum_of_peers() {
 /// A member restarts with an empty data directory while all its peers are down. At first, no peer can tell the member
 /// that it has run in this cluster before. The member must exit as soon as a peer comes back and tells it so.
 #[test]
-fn member_that_lost_its_data_exits_once_a_peer_confirms_it_ran_before() {
+fn member_with_lost_data_exits_when_a_peer_reports_its_earlier_run() {
     let mut cluster = GatehouseCluster::start(3, &[]);
-    let first = Etcdctl::anonymous(&cluster.members[0].address());
+    let first = EtcdctlRunner::anonymous(&cluster.members[0].address());
     first.run("put key value").assert_stdout("OK\n");
     for member in &mut cluster.members {
         member.kill();
@@ -90,10 +90,10 @@ fn member_that_lost_its_data_exits_once_a_peer_confirms_it_ran_before() {
 /// An operator can end up with a journal that is older than the store by restoring the two files from different
 /// backups.
 #[test]
-fn journal_older_than_store_fails_startup_with_error_naming_both_files() {
+fn startup_error_names_both_files_when_journal_is_older_than_store() {
     let mut cluster = GatehouseCluster::start(1, &[]);
     let member = &mut cluster.members[0];
-    let etcdctl = Etcdctl::anonymous(&member.address());
+    let etcdctl = EtcdctlRunner::anonymous(&member.address());
     let journal = member.data_dir.join("member.journal");
     etcdctl.run("put early 1").assert_stdout("OK\n");
     assert!(member.terminate().success());

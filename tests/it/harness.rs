@@ -83,7 +83,7 @@ pub(crate) fn run_to_exit(mut command: Command) -> Output {
         .stderr(Stdio::piped())
         .spawn()
         .unwrap();
-    let status = ChildWaiter(&mut child).wait();
+    let status = ChildProcessWaiter(&mut child).wait();
     assert!(
         status.is_some(),
         "the process did not exit in time: {command:?}"
@@ -102,9 +102,9 @@ pub(crate) fn memory_bytes(pid: u32, field: &str) -> u64 {
     kilobytes.expect("the process status has the requested memory field") * 1024
 }
 
-struct ChildWaiter<'a>(&'a mut Child);
+struct ChildProcessWaiter<'a>(&'a mut Child);
 
-impl ChildWaiter<'_> {
+impl ChildProcessWaiter<'_> {
     /// Waits for the child process to exit, and returns its exit status. If the process is still running after
     /// `WAIT_TIMEOUT`, kills it and returns `None`.
     fn wait(&mut self) -> Option<ExitStatus> {
@@ -225,7 +225,7 @@ impl GatehouseMember {
     /// Waits for the member to exit on its own, and returns its exit status.
     pub(crate) fn wait_for_exit(&mut self) -> ExitStatus {
         let mut child = self.child.take().expect("the member is running");
-        ChildWaiter(&mut child)
+        ChildProcessWaiter(&mut child)
             .wait()
             .expect("the member exits on its own")
     }
@@ -261,7 +261,7 @@ impl GatehouseMember {
             .status()
             .unwrap();
         assert!(sent.success());
-        ChildWaiter(&mut child)
+        ChildProcessWaiter(&mut child)
             .wait()
             .expect("the member exits after SIGTERM")
     }

@@ -86,7 +86,7 @@ fn member_with_only_public_key_verifies_jwts_but_cannot_issue_them() {
 }
 
 #[test]
-fn externally_signed_jwt_from_before_auth_enable_is_valid_afterwards() {
+fn externally_signed_jwt_stays_valid_when_auth_is_enabled_later() {
     let verifier = format!("--auth-token=jwt,sign-method=ES256,pub-key={KEYS}/p256.pub");
     let cluster = GatehouseCluster::start(1, &[&verifier, "--bcrypt-cost=4"]);
     let anonymous = GrpcTestClient::anonymous(&cluster.members[0].address());

@@ -41,7 +41,7 @@ async fn bytes_in_use(client: &GrpcTestClient) -> i64 {
 }
 
 #[test]
-fn physical_compaction_does_not_block_puts_and_returns_once_space_is_freed() {
+fn puts_proceed_while_a_physical_compaction_is_freeing_space() {
     let cluster = GatehouseCluster::start_in_memory(&[]);
     let client = GrpcTestClient::anonymous(&cluster.members[0].address());
     block_on(async {
@@ -65,7 +65,7 @@ fn physical_compaction_does_not_block_puts_and_returns_once_space_is_freed() {
 }
 
 #[test]
-fn compaction_of_store_at_its_quota_returns_only_after_space_is_freed() {
+fn compaction_of_a_full_store_frees_space_before_it_responds() {
     let quota = 10 * COMPACTED_BYTES_MAX;
     let cluster = GatehouseCluster::start_in_memory(&[&format!("--quota-backend-bytes={quota}")]);
     let client = GrpcTestClient::anonymous(&cluster.members[0].address());
@@ -79,7 +79,7 @@ fn compaction_of_store_at_its_quota_returns_only_after_space_is_freed() {
 }
 
 #[test]
-fn compaction_interrupted_by_kill_completes_after_restart_with_same_kv_hash() {
+fn compaction_interrupted_by_a_kill_completes_after_restart() {
     let mut cluster = GatehouseCluster::start_in_memory(&[]);
     let address = cluster.members[0].address();
     let hash = async |client: &GrpcTestClient| {

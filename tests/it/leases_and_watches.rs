@@ -1,6 +1,6 @@
 //! Tests of leases and watches through Debian's `etcdctl`, on clusters of one and three members.
 
-use crate::etcdctl::{Etcdctl, set_up_auth};
+use crate::etcdctl::{EtcdctlRunner, set_up_auth};
 use crate::harness::{GatehouseCluster, eventually};
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ const DENIED: &str = "etcdserver: permission denied";
 /// Grants a lease with `etcdctl`, and returns the lease id. The id is parsed from the output line `lease ID granted
 /// with TTL(…)`.
 #[track_caller]
-fn grant(ctl: &Etcdctl, ttl: u32) -> String {
+fn grant(ctl: &EtcdctlRunner, ttl: u32) -> String {
     let output = ctl.run(&format!("lease grant {ttl}"));
     let words: Vec<&str> = output.stdout.split(' ').collect();
     assert_eq!(output.code, 0, "{}", output.stderr);
@@ -69,12 +69,12 @@ fn check_lease_lifecycle(members: usize) {
 }
 
 #[test]
-fn lease_is_granted_renewed_revoked_and_expires_on_one_member() {
+fn lease_grant_renewal_revocation_and_expiry_work_on_single_member_cluster() {
     check_lease_lifecycle(1);
 }
 
 #[test]
-fn lease_is_granted_renewed_revoked_and_expires_on_three_members() {
+fn lease_grant_renewal_revocation_and_expiry_work_on_three_member_cluster() {
     check_lease_lifecycle(3);
 }
 
@@ -102,17 +102,17 @@ fn check_watch_lifecycle(members: usize) {
 }
 
 #[test]
-fn watch_delivers_events_until_permission_is_revoked_on_one_member() {
+fn watch_on_single_member_cluster_delivers_events_until_permission_is_revoked() {
     check_watch_lifecycle(1);
 }
 
 #[test]
-fn watch_delivers_events_until_permission_is_revoked_on_three_members() {
+fn watch_on_three_member_cluster_delivers_events_until_permission_is_revoked() {
     check_watch_lifecycle(3);
 }
 
 #[test]
-fn watch_survives_auth_disable_and_member_restart() {
+fn watch_keeps_running_after_auth_is_disabled_and_member_restarts() {
     let mut cluster = GatehouseCluster::start(1, &["--bcrypt-cost=4"]);
     let (root, alice) = set_up_auth(&cluster.addresses());
     root.run("put foo 1").assert_stdout("OK\n");
@@ -120,7 +120,7 @@ fn watch_survives_auth_disable_and_member_restart() {
     watch.assert_next_output("PUT\nfoo\n1\n");
     root.run("auth disable")
         .assert_stdout("Authentication Disabled\n");
-    let anonymous = Etcdctl::anonymous(&cluster.addresses());
+    let anonymous = EtcdctlRunner::anonymous(&cluster.addresses());
     anonymous.run("put foo 2").assert_stdout("OK\n");
     watch.assert_next_output("PUT\nfoo\n2\n");
     assert!(cluster.members[0].terminate().success());
@@ -135,7 +135,7 @@ fn etcdctl_make_mirror_copies_only_keys_the_user_may_read() {
     let cluster = GatehouseCluster::start(1, &["--bcrypt-cost=4"]);
     let (root, alice) = set_up_auth(&cluster.addresses());
     let copy = GatehouseCluster::start(1, &[]);
-    let target = Etcdctl::anonymous(&copy.addresses());
+    let target = EtcdctlRunner::anonymous(&copy.addresses());
     root.run("put other secret").assert_stdout("OK\n");
     root.run("put foo 1").assert_stdout("OK\n");
     let _mirror =
@@ -152,7 +152,7 @@ fn etcdctl_make_mirror_copies_only_keys_the_user_may_read() {
 #[test]
 fn watch_from_compacted_revision_is_cancelled() {
     let cluster = GatehouseCluster::start(1, &[]);
-    let anonymous = Etcdctl::anonymous(&cluster.addresses());
+    let anonymous = EtcdctlRunner::anonymous(&cluster.addresses());
     for value in 1..5 {
         anonymous
             .run(&format!("put foo {value}"))

@@ -1,13 +1,13 @@
 //! Tests that stores written by earlier versions open with all their data.
 
-use crate::etcdctl::Etcdctl;
+use crate::etcdctl::EtcdctlRunner;
 use crate::harness::GatehouseCluster;
 use std::process::Command;
 
 /// Each test archive holds a data directory that an earlier Gatehouse build left behind when it was killed. The data
 /// has 27 revisions and was compacted at revision 10. It also has a lease, users and roles, and auth is enabled.
 #[test]
-fn store_from_earlier_version_opens_with_all_data() {
+fn store_written_by_earlier_gatehouse_version_opens_with_all_its_data() {
     for archive in [
         // Written by commit `bebd25f`, which stores every value inline in its row.
         "store-6.tar.gz",
@@ -27,8 +27,8 @@ fn assert_opens_with_all_data(archive: &str) {
     let mut tar = Command::new("tar");
     tar.args(["--no-same-owner", "-xzf", &archive, "-C"]);
     assert!(tar.arg(&member.data_dir).status().unwrap().success());
-    let root = Etcdctl::user(&addresses, "root:rootpw");
-    let alice = Etcdctl::user(&addresses, "alice:alicepw");
+    let root = EtcdctlRunner::user(&addresses, "root:rootpw");
+    let alice = EtcdctlRunner::user(&addresses, "alice:alicepw");
     for start in 1..=3 {
         member.start();
         member.wait_until_ready(start);

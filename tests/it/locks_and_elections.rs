@@ -3,7 +3,7 @@
 
 use crate::client::{GrpcTestClient, block_on};
 use crate::etcd::{EtcdCluster, EtcdVersion};
-use crate::etcdctl::Etcdctl;
+use crate::etcdctl::EtcdctlRunner;
 use crate::harness::GatehouseCluster;
 use gatehouse::pb::authpb::{Permission, permission::Type};
 use gatehouse::pb::etcdserverpb as pb;
@@ -199,13 +199,13 @@ fn lock_and_election_responses_match_etcd() {
 }
 
 #[test]
-fn etcdctl_lock_and_lock_service_exclude_each_other() {
+fn etcdctl_lock_command_and_lock_rpc_cannot_hold_the_same_lock_together() {
     let cluster = GatehouseCluster::start(3, &["--bcrypt-cost=4"]);
     let address = |at: usize| cluster.members[at].address();
     block_on(async {
         let (alice, _) = set_up_users(&GrpcTestClient::anonymous(&address(0))).await;
         let held = alice.lock(lock_request("a/x", 0)).await.unwrap().key;
-        let etcdctl = Etcdctl::user(&address(1), "alice:alicepw");
+        let etcdctl = EtcdctlRunner::user(&address(1), "alice:alicepw");
         let mut other = etcdctl.run_in_background("lock --ttl=5 a/x");
         // A second key under the prefix shows that `etcdctl` is waiting for the lock.
         while keys(&alice, "a/x/").await.len() < 2 {
@@ -235,12 +235,12 @@ fn etcdctl_lock_and_lock_service_exclude_each_other() {
 }
 
 #[test]
-fn etcdctl_elect_and_election_service_share_one_election() {
+fn etcdctl_elect_and_campaign_rpc_compete_in_the_same_election() {
     let cluster = GatehouseCluster::start(1, &["--bcrypt-cost=4"]);
     let address = cluster.members[0].address();
     block_on(async {
         let (alice, _) = set_up_users(&GrpcTestClient::anonymous(&address)).await;
-        let etcdctl = Etcdctl::user(&address, "alice:alicepw");
+        let etcdctl = EtcdctlRunner::user(&address, "alice:alicepw");
         let campaign = CampaignRequest {
             name: "a/e".into(),
             lease: 0,

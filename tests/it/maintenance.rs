@@ -3,7 +3,7 @@
 use crate::client::{GrpcTestClient, block_on, grpc_error};
 use crate::cluster::find_leader;
 use crate::etcd::{EtcdCluster, EtcdVersion};
-use crate::etcdctl::{Etcdctl, set_up_auth};
+use crate::etcdctl::{EtcdctlRunner, set_up_auth};
 use crate::harness::GatehouseCluster;
 use gatehouse::pb::etcdserverpb as pb;
 use pb::downgrade_request::DowngradeAction;
@@ -62,7 +62,7 @@ fn administrator_transfers_leadership_to_chosen_member() {
         ));
         assert_eq!(find_leader(&clients).await, to);
         root.run("put foo bar").assert_stdout("OK\n");
-        let follower = Etcdctl::user(&cluster.members[from].address(), "root:rootpw");
+        let follower = EtcdctlRunner::user(&cluster.members[from].address(), "root:rootpw");
         let refused = follower.run(&line);
         assert!(
             refused.stderr.contains("no leader endpoint given"),
@@ -98,7 +98,7 @@ fn downgrade_is_rejected_for_every_target_version() {
 }
 
 #[test]
-fn one_defragmentation_reclaims_space_of_large_values() {
+fn single_defragment_call_reclaims_the_space_of_compacted_large_values() {
     // The live values fill the space of the compacted ones exactly, leave part of it free, or do not all fit.
     for bytes in [100_000, 70_000, 130_000] {
         let cluster = GatehouseCluster::start(1, &["--snapshot-count=4"]);
@@ -234,7 +234,7 @@ async fn alarms_and_headers(address: &str) -> (Vec<Vec<u64>>, [bool; 2]) {
 }
 
 #[test]
-fn alarm_rpc_accepts_any_member_id_and_maintenance_headers_match_etcd() {
+fn alarm_defragment_and_move_leader_responses_match_etcd() {
     let cluster = GatehouseCluster::start(1, &[]);
     let ours = block_on(alarms_and_headers(&cluster.members[0].address()));
     let listed = [

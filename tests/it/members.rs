@@ -2,11 +2,11 @@
 
 use crate::client::{GrpcTestClient, block_on};
 use crate::cluster::assert_members_agree;
-use crate::etcdctl::{Etcdctl, set_up_auth};
+use crate::etcdctl::{EtcdctlRunner, set_up_auth};
 use crate::harness::{GatehouseCluster, GatehouseMember, eventually};
 
 /// Returns the sorted output lines of `etcdctl member list`, with the member ids removed.
-fn member_rows(etcdctl: &Etcdctl) -> Vec<String> {
+fn member_rows(etcdctl: &EtcdctlRunner) -> Vec<String> {
     let output = etcdctl.run("member list");
     let row = |line: &str| line.split_once(", ").map(|(_, row)| row.to_owned());
     let mut rows: Vec<String> = output.stdout.lines().filter_map(row).collect();
@@ -26,7 +26,7 @@ fn check_member_list(size: usize) {
     let cluster = GatehouseCluster::start(size, &["--bcrypt-cost=4"]);
     let expected: Vec<String> = cluster.members.iter().map(started_row).collect();
     for member in &cluster.members {
-        let etcdctl = Etcdctl::anonymous(&member.address());
+        let etcdctl = EtcdctlRunner::anonymous(&member.address());
         // A member answers from its local state, which may not yet show that the others have started.
         eventually("all members in the list", || {
             (member_rows(&etcdctl) == expected).then_some(())
@@ -34,17 +34,17 @@ fn check_member_list(size: usize) {
     }
     let (_, alice) = set_up_auth(&cluster.addresses());
     assert_eq!(member_rows(&alice), expected);
-    let refused = Etcdctl::anonymous(&cluster.addresses()).run("member list");
+    let refused = EtcdctlRunner::anonymous(&cluster.addresses()).run("member list");
     refused.assert_error(1, "etcdserver: user name is empty");
 }
 
 #[test]
-fn member_list_shows_single_member_and_rejects_anonymous_callers() {
+fn member_list_of_single_member_cluster_is_complete_and_requires_login() {
     check_member_list(1);
 }
 
 #[test]
-fn member_list_shows_three_members_and_rejects_anonymous_callers() {
+fn member_list_of_three_member_cluster_is_complete_and_requires_login() {
     check_member_list(3);
 }
 
@@ -67,7 +67,12 @@ fn cluster_entry(member: &GatehouseMember) -> String {
 
 /// Adds `member` to the cluster by running `etcdctl member add` with `extra_flags`. Then starts the member and waits
 /// until it is ready. `list` is the cluster's `--initial-cluster` value, and the new member is appended to it.
-fn join(etcdctl: &Etcdctl, member: &mut GatehouseMember, extra_flags: &str, list: &mut String) {
+fn join(
+    etcdctl: &EtcdctlRunner,
+    member: &mut GatehouseMember,
+    extra_flags: &str,
+    list: &mut String,
+) {
     let line = format!(
         "member add {} --peer-urls={} {extra_flags}",
         member.name(),
@@ -83,7 +88,7 @@ fn join(etcdctl: &Etcdctl, member: &mut GatehouseMember, extra_flags: &str, list
 
 /// Retries the `etcdctl` command `line` until it succeeds, and returns its output. Retries are needed because
 /// Gatehouse, like etcd, rejects a membership change while members are joining or lagging.
-fn run_until_success(etcdctl: &Etcdctl, line: &str) -> String {
+fn run_until_success(etcdctl: &EtcdctlRunner, line: &str) -> String {
     eventually(line, || {
         let output = etcdctl.run(line);
         (output.code == 0).then_some(output.stdout)
@@ -91,7 +96,7 @@ fn run_until_success(etcdctl: &Etcdctl, line: &str) -> String {
 }
 
 /// Returns the id that `member list` shows for `member`.
-fn id_of(etcdctl: &Etcdctl, member: &GatehouseMember) -> String {
+fn id_of(etcdctl: &EtcdctlRunner, member: &GatehouseMember) -> String {
     let url = member.peer_url();
     let list = etcdctl.run("member list").stdout;
     let row = list.lines().find(|row| row.contains(&url));
@@ -100,13 +105,13 @@ fn id_of(etcdctl: &Etcdctl, member: &GatehouseMember) -> String {
 }
 
 #[test]
-fn cluster_adds_learners_and_voters_and_then_shrinks_to_one_member() {
+fn cluster_grows_to_three_members_and_shrinks_back_to_one() {
     let (mut cluster, mut list) = start_first_member(3);
-    let first = Etcdctl::anonymous(&cluster.members[0].address());
+    let first = EtcdctlRunner::anonymous(&cluster.members[0].address());
     first.run("put before 1").assert_stdout("OK\n");
 
     join(&first, &mut cluster.members[1], "--learner", &mut list);
-    let learner = Etcdctl::anonymous(&cluster.members[1].address());
+    let learner = EtcdctlRunner::anonymous(&cluster.members[1].address());
     learner
         .run("get before")
         .assert_error(1, "etcdserver: rpc not supported for learner");
@@ -121,7 +126,7 @@ fn cluster_adds_learners_and_voters_and_then_shrinks_to_one_member() {
 
     join(&first, &mut cluster.members[2], "", &mut list);
     let expected: Vec<String> = cluster.members.iter().map(started_row).collect();
-    let last = Etcdctl::anonymous(&cluster.members[2].address());
+    let last = EtcdctlRunner::anonymous(&cluster.members[2].address());
     eventually("all members in the list", || {
         (member_rows(&last) == expected).then_some(())
     });
@@ -156,7 +161,7 @@ fn cluster_adds_learners_and_voters_and_then_shrinks_to_one_member() {
 }
 
 #[test]
-fn dead_member_can_be_replaced_and_exits_if_it_is_restarted_afterwards() {
+fn dead_member_can_be_replaced_and_then_cannot_rejoin() {
     let mut cluster = GatehouseCluster::prepare(4, &["--bcrypt-cost=4"]);
     let entries: Vec<String> = cluster.members.iter().map(cluster_entry).collect();
     let mut list = entries[..3].join(",");
@@ -182,7 +187,7 @@ fn dead_member_can_be_replaced_and_exits_if_it_is_restarted_afterwards() {
         alice
             .run(line)
             .assert_error(1, "etcdserver: permission denied");
-        Etcdctl::anonymous(&address)
+        EtcdctlRunner::anonymous(&address)
             .run(line)
             .assert_error(1, "etcdserver: user name is empty");
     }
@@ -197,7 +202,7 @@ fn dead_member_can_be_replaced_and_exits_if_it_is_restarted_afterwards() {
     run_until_success(&root, &format!("member remove {dead}"));
     join(&root, &mut cluster.members[3], "", &mut list);
     run_until_success(&root, "put foo 1");
-    let newest = Etcdctl::user(&cluster.members[3].address(), "root:rootpw");
+    let newest = EtcdctlRunner::user(&cluster.members[3].address(), "root:rootpw");
     newest.run("get foo").assert_stdout("foo\n1\n");
 
     // The dead member missed its removal, and learns of it when it restarts.
@@ -206,7 +211,7 @@ fn dead_member_can_be_replaced_and_exits_if_it_is_restarted_afterwards() {
 }
 
 #[test]
-fn member_that_was_not_added_cannot_join() {
+fn new_member_cannot_join_without_a_prior_member_add() {
     let (mut cluster, list) = start_first_member(2);
     let unknown_entry = cluster_entry(&cluster.members[1]);
     cluster.members[1].set_initial_cluster("existing", &format!("{list},{unknown_entry}"));
@@ -220,7 +225,7 @@ fn member_that_was_not_added_cannot_join() {
 }
 
 #[test]
-fn member_that_joins_after_compaction_has_same_state() {
+fn member_that_joins_after_compaction_has_the_same_state_as_its_peers() {
     let (mut cluster, mut list) = start_first_member(3);
     let (root, alice) = set_up_auth(&cluster.members[0].address());
     for value in 1..=5 {
@@ -256,7 +261,7 @@ fn member_that_joins_after_compaction_has_same_state() {
 #[test]
 fn member_that_lost_its_data_cannot_rejoin_under_its_old_identity() {
     let mut cluster = GatehouseCluster::start(3, &["--bcrypt-cost=4"]);
-    let first = Etcdctl::anonymous(&cluster.members[0].address());
+    let first = EtcdctlRunner::anonymous(&cluster.members[0].address());
     let expected: Vec<String> = cluster.members.iter().map(started_row).collect();
     eventually("all members in the list", || {
         (member_rows(&first) == expected).then_some(())
@@ -282,9 +287,9 @@ fn member_that_lost_its_data_cannot_rejoin_under_its_old_identity() {
 }
 
 #[test]
-fn joining_with_initial_cluster_state_new_logs_cluster_id_mismatch_once() {
+fn joining_member_started_as_new_cluster_logs_cluster_id_mismatch_once() {
     let (mut cluster, mut list) = start_first_member(2);
-    let first = Etcdctl::anonymous(&cluster.members[0].address());
+    let first = EtcdctlRunner::anonymous(&cluster.members[0].address());
     let joiner = &mut cluster.members[1];
     let (name, url) = (joiner.name(), joiner.peer_url());
     run_until_success(

@@ -4,7 +4,7 @@
 use crate::backup::restore_command;
 use crate::client::{GrpcTestClient, block_on};
 use crate::etcd::{EtcdCluster, EtcdVersion};
-use crate::etcdctl::{Etcdctl, set_up_auth};
+use crate::etcdctl::{EtcdctlRunner, set_up_auth};
 use crate::harness::{GatehouseCluster, eventually, gatehouse, run_to_exit};
 use gatehouse::pb::{etcdserverpb as pb, mvccpb};
 use std::fs::{self, File};
@@ -183,7 +183,7 @@ async fn write_until_stopped(address: String, stop: Arc<AtomicBool>) -> u32 {
 }
 
 #[test]
-fn each_change_is_mirrored_exactly_once_despite_kills() {
+fn mirror_copies_each_change_exactly_once_even_when_processes_are_killed() {
     let flags = ["--bcrypt-cost=4"];
     let mut clusters = [
         GatehouseCluster::start(1, &flags),
@@ -220,7 +220,7 @@ fn each_change_is_mirrored_exactly_once_despite_kills() {
     let keys = wait_until_equal(&from, &to, true);
     assert!(keys > 20, "{keys} keys");
     eventually("the mirror to record its position in the target", || {
-        let position = Etcdctl::user(&to, "root:rootpw").run("get gatehouse-mirror/");
+        let position = EtcdctlRunner::user(&to, "root:rootpw").run("get gatehouse-mirror/");
         position.stdout.contains("revision").then_some(())
     });
     let output = mirror.stop();
@@ -238,7 +238,7 @@ async fn fill(root: &GrpcTestClient, numbers: std::ops::Range<u32>, value: &str)
 /// The test mirrors keys from Debian's etcd to Gatehouse, and then from Gatehouse to etcd. In each direction, it stops
 /// the mirror, changes keys in the source cluster, and compacts those changes before the mirror has seen them.
 #[test]
-fn mirror_resyncs_all_keys_after_source_compacts_unmirrored_revisions() {
+fn mirror_copies_all_keys_again_if_source_compacted_changes_not_yet_mirrored() {
     if EtcdVersion::installed().is_none() {
         return;
     }
@@ -295,7 +295,7 @@ fn mirror_resyncs_all_keys_after_source_compacts_unmirrored_revisions() {
 /// If a key has a lease in the source cluster, the mirror attaches the same lease to the key's copy in the target
 /// cluster. Revoking the lease only in the target deletes the copy, and the mirror must then write the copy again.
 #[test]
-fn mirror_keeps_target_lease_alive_while_its_keys_exist() {
+fn mirror_keeps_lease_alive_in_target_cluster_while_leased_keys_exist() {
     let clusters = [(); 2].map(|()| GatehouseCluster::start(1, &["--bcrypt-cost=4"]));
     let [from, to] = clusters.each_ref().map(GatehouseCluster::addresses);
     set_up_auth(&from);
@@ -349,7 +349,7 @@ fn mirror_keeps_target_lease_alive_while_its_keys_exist() {
 }
 
 #[test]
-fn mirror_exits_on_permanent_errors() {
+fn mirror_command_exits_on_errors_that_a_retry_cannot_fix() {
     let clusters = [(); 2].map(|()| GatehouseCluster::start(1, &["--bcrypt-cost=4"]));
     let [from, to] = clusters.each_ref().map(GatehouseCluster::addresses);
     set_up_auth(&from);
@@ -384,7 +384,7 @@ fn mirror_exits_on_permanent_errors() {
 /// mirror, from A to B. That mirror must not replace the newer writes in B with older data, unless `--overwrite` is
 /// given.
 #[test]
-fn mirror_needs_overwrite_flag_to_resume_after_mirroring_the_other_way() {
+fn resuming_a_mirror_after_a_reverse_mirror_requires_the_overwrite_flag() {
     let clusters = [(); 2].map(|()| GatehouseCluster::start(1, &[]));
     let [one, other] = clusters.each_ref().map(GatehouseCluster::addresses);
     let set = |address: &str, value: &str| {
@@ -415,7 +415,7 @@ fn mirror_needs_overwrite_flag_to_resume_after_mirroring_the_other_way() {
 /// raise the revision to the one that the mirror last copied. The revision number is then the same as before, but the
 /// history is different, and the mirror must notice that.
 #[test]
-fn mirror_detects_source_restored_from_backup_even_after_new_writes() {
+fn mirror_detects_that_its_source_cluster_was_restored_from_a_backup() {
     let mut from = GatehouseCluster::start(1, &[]);
     let to = GatehouseCluster::start(1, &[]);
     let [source, target] = [&from, &to].map(GatehouseCluster::addresses);
@@ -425,7 +425,7 @@ fn mirror_detects_source_restored_from_backup_even_after_new_writes() {
     let backup = from.directory().join("backup.db");
     set("kept");
     let save = format!("snapshot save {}", backup.display());
-    assert_eq!(Etcdctl::anonymous(&source).run(&save).code, 0);
+    assert_eq!(EtcdctlRunner::anonymous(&source).run(&save).code, 0);
     let mirror = MirrorProcess::start(&source, &target, &[]);
     mirror.wait_until_following();
     set("lost");

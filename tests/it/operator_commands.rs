@@ -5,7 +5,7 @@
 //! HTTP/2 `:authority`, which the server has to accept.
 
 use crate::certificates::{TLS_DIR, etcdctl_with_cert, tls_flags};
-use crate::etcdctl::{Etcdctl, set_up_auth_with};
+use crate::etcdctl::{EtcdctlRunner, set_up_auth_with};
 use crate::harness::{GatehouseCluster, eventually};
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -26,29 +26,29 @@ const BAD_CONNECTION: i32 = 2;
 const MULTIPLE_ENDPOINTS: i32 = 5;
 
 #[test]
-fn operator_commands_work_on_one_member_with_jwt() {
+fn etcdctl_operator_commands_work_on_single_member_cluster_with_jwt_auth() {
     run_with_jwt(1);
 }
 
 #[test]
-fn operator_commands_work_on_three_members_with_jwt() {
+fn etcdctl_operator_commands_work_on_three_member_cluster_with_jwt_auth() {
     run_with_jwt(3);
 }
 
 #[test]
-fn operator_commands_work_on_one_member_with_tls() {
+fn etcdctl_operator_commands_work_on_single_member_cluster_with_tls() {
     run_with_tls(1);
 }
 
 #[test]
-fn operator_commands_work_on_three_members_with_tls() {
+fn etcdctl_operator_commands_work_on_three_member_cluster_with_tls() {
     run_with_tls(3);
 }
 
 fn run_with_jwt(size: usize) {
     let tokens = format!("--auth-token=jwt,sign-method=ES512,priv-key={KEYS}/p521.sec1");
     let cluster = GatehouseCluster::start(size, &[&tokens, "--bcrypt-cost=4"]);
-    run_all_commands(&cluster, &Etcdctl::anonymous(&cluster.client_urls()));
+    run_all_commands(&cluster, &EtcdctlRunner::anonymous(&cluster.client_urls()));
 }
 
 fn run_with_tls(size: usize) {
@@ -59,7 +59,7 @@ fn run_with_tls(size: usize) {
 
 /// Tests the `etcdctl` commands that operators use: logins, and the member, endpoint and maintenance commands.
 /// `anonymous` is an `etcdctl` runner that can connect to the cluster but does not log in.
-fn run_all_commands(cluster: &GatehouseCluster, anonymous: &Etcdctl) {
+fn run_all_commands(cluster: &GatehouseCluster, anonymous: &EtcdctlRunner) {
     let (root, alice) = set_up_auth_with(anonymous);
     check_logins(anonymous, &root, &alice);
     check_member_commands(cluster, &root, &alice);
@@ -73,7 +73,7 @@ fn run_all_commands(cluster: &GatehouseCluster, anonymous: &Etcdctl) {
     anonymous.run("get foo").assert_stdout("foo\n2\n");
 }
 
-fn check_logins(anonymous: &Etcdctl, root: &Etcdctl, alice: &Etcdctl) {
+fn check_logins(anonymous: &EtcdctlRunner, root: &EtcdctlRunner, alice: &EtcdctlRunner) {
     root.run("put foo 1").assert_stdout("OK\n");
     alice.run("get foo").assert_stdout("foo\n1\n");
     alice.run("put foo 2").assert_error(FAILED, DENIED);
@@ -94,7 +94,7 @@ fn check_logins(anonymous: &Etcdctl, root: &Etcdctl, alice: &Etcdctl) {
         .assert_stdout("Password updated\n");
 }
 
-fn check_member_commands(cluster: &GatehouseCluster, root: &Etcdctl, alice: &Etcdctl) {
+fn check_member_commands(cluster: &GatehouseCluster, root: &EtcdctlRunner, alice: &EtcdctlRunner) {
     let listed = alice.run("member list");
     assert_eq!(listed.stdout.lines().count(), cluster.members.len());
     let member = &cluster.members[0];
@@ -116,7 +116,11 @@ fn check_member_commands(cluster: &GatehouseCluster, root: &Etcdctl, alice: &Etc
         .assert_error(FAILED, "etcdserver: Peer URLs already exists");
 }
 
-fn check_endpoint_commands(cluster: &GatehouseCluster, root: &Etcdctl, alice: &Etcdctl) {
+fn check_endpoint_commands(
+    cluster: &GatehouseCluster,
+    root: &EtcdctlRunner,
+    alice: &EtcdctlRunner,
+) {
     let size = cluster.members.len();
     let status = alice.run("endpoint status");
     let rows: Vec<Vec<&str>> = status
@@ -148,7 +152,11 @@ fn check_endpoint_commands(cluster: &GatehouseCluster, root: &Etcdctl, alice: &E
     });
 }
 
-fn check_maintenance_commands(cluster: &GatehouseCluster, root: &Etcdctl, alice: &Etcdctl) {
+fn check_maintenance_commands(
+    cluster: &GatehouseCluster,
+    root: &EtcdctlRunner,
+    alice: &EtcdctlRunner,
+) {
     alice.run("alarm list").assert_stdout("");
     root.run("alarm disarm").assert_stdout("");
 
@@ -188,7 +196,7 @@ fn check_maintenance_commands(cluster: &GatehouseCluster, root: &Etcdctl, alice:
 #[test]
 fn write_without_quorum_fails_after_etcdctl_command_timeout() {
     let mut cluster = GatehouseCluster::start(3, &[]);
-    let default_timeout = Etcdctl::anonymous(&cluster.members[0].client_url());
+    let default_timeout = EtcdctlRunner::anonymous(&cluster.members[0].client_url());
     default_timeout.run("put foo 1").assert_stdout("OK\n");
     cluster.members[1].kill();
     cluster.members[2].kill();
@@ -218,7 +226,7 @@ fn client_with_wrong_certificate_or_ca_cannot_connect() {
     let other = GatehouseCluster::start_tls(1, &["--auto-tls".into(), "--peer-auto-tls".into()]);
     let self_signed = other.members[0].data_dir.join("fixtures/client");
     let self_signed = self_signed.display();
-    let short_timeout = Etcdctl::anonymous(&cluster.client_urls())
+    let short_timeout = EtcdctlRunner::anonymous(&cluster.client_urls())
         .with_flags("--dial-timeout=1s --command-timeout=1s");
     let good = format!("--cert={TLS_DIR}/alice.crt --key={TLS_DIR}/alice.key");
     for (what, flags) in [

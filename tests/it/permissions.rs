@@ -1,6 +1,6 @@
 //! Tests of users, roles, logins and permission errors through `etcdctl`.
 
-use crate::etcdctl::{Etcdctl, set_up_auth};
+use crate::etcdctl::{EtcdctlRunner, set_up_auth};
 use crate::harness::GatehouseCluster;
 
 const DENIED: &str = "etcdserver: permission denied";
@@ -37,7 +37,7 @@ fn user_can_do_only_what_its_roles_allow() {
 fn anonymous_caller_is_rejected_when_auth_is_enabled() {
     let cluster = cluster();
     set_up_auth(&cluster.addresses());
-    let anonymous = Etcdctl::anonymous(&cluster.addresses());
+    let anonymous = EtcdctlRunner::anonymous(&cluster.addresses());
     for line in [
         "get foo",
         "put foo bar",
@@ -58,14 +58,14 @@ fn wrong_password_and_unknown_user_return_same_error() {
     let cluster = cluster();
     set_up_auth(&cluster.addresses());
     for user in ["alice:wrong", "alice:rootpw", "nobody:alicepw"] {
-        Etcdctl::user(&cluster.addresses(), user)
+        EtcdctlRunner::user(&cluster.addresses(), user)
             .run("get foo")
             .assert_error(2, WRONG_PASSWORD);
     }
 }
 
 #[test]
-fn role_revocation_applies_to_next_request() {
+fn revoking_a_role_takes_effect_on_the_next_request() {
     let cluster = cluster();
     let (root, alice) = set_up_auth(&cluster.addresses());
     alice.run("get foo").assert_stdout("");
@@ -77,7 +77,7 @@ fn role_revocation_applies_to_next_request() {
 }
 
 #[test]
-fn permission_grant_and_revocation_apply_to_next_request() {
+fn granting_or_revoking_a_permission_takes_effect_on_the_next_request() {
     let cluster = cluster();
     let (root, alice) = set_up_auth(&cluster.addresses());
     for (grant, read) in [("other", "get other"), ("--from-key x", "get --from-key x")] {
@@ -100,7 +100,7 @@ fn password_change_invalidates_old_password() {
     root.run_with_input("user passwd alice --interactive=false", "newpw\n")
         .assert_stdout("Password updated\n");
     alice.run("get foo").assert_error(2, WRONG_PASSWORD);
-    Etcdctl::user(&cluster.addresses(), "alice:newpw")
+    EtcdctlRunner::user(&cluster.addresses(), "alice:newpw")
         .run("get foo")
         .assert_stdout("");
 }
@@ -138,7 +138,7 @@ fn user_and_role_commands_print_same_output_as_etcd() {
         .assert_error(1, "etcdserver: user name already exists");
     root.run("auth disable")
         .assert_stdout("Authentication Disabled\n");
-    Etcdctl::anonymous(&cluster.addresses())
+    EtcdctlRunner::anonymous(&cluster.addresses())
         .run("user list")
         .assert_stdout("root\n");
 }
@@ -146,11 +146,11 @@ fn user_and_role_commands_print_same_output_as_etcd() {
 #[test]
 fn auth_enable_requires_root_user() {
     let cluster = cluster();
-    let anonymous = Etcdctl::anonymous(&cluster.addresses());
+    let anonymous = EtcdctlRunner::anonymous(&cluster.addresses());
     anonymous
         .run("auth enable")
         .assert_error(1, "etcdserver: root user does not exist");
-    Etcdctl::user(&cluster.addresses(), "root:rootpw")
+    EtcdctlRunner::user(&cluster.addresses(), "root:rootpw")
         .run("put a b")
         .assert_stdout("OK\n");
     anonymous
@@ -160,7 +160,7 @@ fn auth_enable_requires_root_user() {
     anonymous
         .run("auth enable")
         .assert_stdout("Authentication Enabled\n");
-    Etcdctl::user(&cluster.addresses(), "root:rootpw")
+    EtcdctlRunner::user(&cluster.addresses(), "root:rootpw")
         .run("role list")
         .assert_stdout("root\n");
 }
@@ -191,7 +191,7 @@ fn txn_requires_permissions_for_compares_and_both_branches() {
 }
 
 #[test]
-fn users_permissions_and_data_survive_restart() {
+fn users_and_permissions_and_keys_survive_restart() {
     let mut cluster = cluster();
     let (root, alice) = set_up_auth(&cluster.addresses());
     root.run("put foo bar").assert_stdout("OK\n");
@@ -206,14 +206,14 @@ fn users_permissions_and_data_survive_restart() {
 }
 
 #[test]
-fn compaction_requires_administrator_and_survives_restart() {
+fn only_administrator_can_compact_and_compaction_survives_restart() {
     let mut cluster = cluster();
     let (root, alice) = set_up_auth(&cluster.addresses());
     for value in ["1", "2", "3"] {
         root.run(&format!("put foo {value}")).assert_stdout("OK\n");
     }
     alice.run("compaction 3").assert_error(1, DENIED);
-    Etcdctl::anonymous(&cluster.addresses())
+    EtcdctlRunner::anonymous(&cluster.addresses())
         .run("compaction 3")
         .assert_error(1, "etcdserver: user name is empty");
     root.run("compaction 9").assert_error(

@@ -35,7 +35,7 @@ fn start_with_auth() -> (GatehouseCluster, GrpcTestClient) {
 }
 
 #[test]
-fn token_is_read_from_token_or_authorization_metadata() {
+fn auth_token_is_accepted_under_grpc_metadata_key_token_or_authorization() {
     let (_cluster, client) = start_with_auth();
     block_on(async {
         let token = client.login("alice", "alicepw").await.unwrap();
@@ -136,7 +136,7 @@ fn password_change_invalidates_tokens_and_old_password() {
 }
 
 #[test]
-fn password_change_accepts_hash_instead_of_password() {
+fn password_change_request_may_send_a_hash_instead_of_the_password() {
     let (_cluster, client) = start_with_auth();
     block_on(async {
         let root = client.logged_in("root", "rootpw").await;
@@ -210,7 +210,7 @@ fn passwordless_user_cannot_log_in_and_long_passwords_are_rejected() {
 }
 
 #[test]
-fn status_rpc_requires_login_and_hash_kv_requires_an_administrator() {
+fn status_rpc_requires_login_and_hashkv_rpc_requires_an_administrator() {
     let (_cluster, client) = start_with_auth();
     block_on(async {
         let root = client.logged_in("root", "rootpw").await;

@@ -1,7 +1,7 @@
 //! Tests of members that exceed the quota or fill the disk, and recover once space is available.
 
 use crate::client::{GrpcTestClient, block_on, grpc_error};
-use crate::etcdctl::{Etcdctl, set_up_auth};
+use crate::etcdctl::{EtcdctlRunner, set_up_auth};
 use crate::harness::{GatehouseCluster, eventually};
 use gatehouse::pb::etcdserverpb as pb;
 use std::fs;
@@ -10,7 +10,7 @@ use std::process::{Command, Stdio};
 const NO_SPACE: &str = "etcdserver: mvcc: database space exceeded";
 
 #[test]
-fn writes_beyond_quota_fail_until_compaction_and_alarm_disarm() {
+fn writes_over_quota_fail_until_store_is_compacted_and_alarm_is_disarmed() {
     let cluster = GatehouseCluster::start(3, &["--bcrypt-cost=4", "--quota-backend-bytes=200000"]);
     let (root, alice) = set_up_auth(&cluster.addresses());
     let status = block_on(async {
@@ -31,7 +31,7 @@ fn writes_beyond_quota_fail_until_compaction_and_alarm_disarm() {
     assert!(status.errors[0].ends_with(" alarm:NOSPACE "), "{status:?}");
     // Every member rejects the requests that would grow the store.
     for member in &cluster.members {
-        let ctl = Etcdctl::user(&member.address(), "root:rootpw");
+        let ctl = EtcdctlRunner::user(&member.address(), "root:rootpw");
         for line in ["put bar 1", "lease grant 9"] {
             let refused = ctl.run(line);
             assert!(refused.stderr.contains(NO_SPACE), "{line}: {refused:?}");
@@ -96,7 +96,7 @@ fn member_exits_on_full_disk_and_keeps_acknowledged_writes() {
 
     member.start();
     member.wait_until_ready(1);
-    let found = Etcdctl::anonymous(&address).run("get k --prefix --keys-only");
+    let found = EtcdctlRunner::anonymous(&address).run("get k --prefix --keys-only");
     let found = found.stdout.lines().filter(|line| !line.is_empty()).count();
     assert!(found >= acknowledged, "{found} of {acknowledged}");
 }

@@ -3,7 +3,7 @@
 
 use crate::client::{GrpcTestClient, block_on, grpc_error};
 use crate::cluster::retry;
-use crate::etcdctl::Etcdctl;
+use crate::etcdctl::EtcdctlRunner;
 use crate::harness::{GatehouseCluster, eventually, free_port, gatehouse};
 use crate::http::client::http_request;
 use gatehouse::pb::etcdserverpb as pb;
@@ -35,7 +35,7 @@ fn local_read() -> pb::RangeRequest {
 /// entry in the raft log. When this function returns, at least the first member has applied that entry.
 fn cluster_with_secret() -> GatehouseCluster {
     let cluster = GatehouseCluster::start(3, &FLAGS);
-    let etcdctl = Etcdctl::anonymous(&cluster.members[0].address());
+    let etcdctl = EtcdctlRunner::anonymous(&cluster.members[0].address());
     etcdctl.run("put k secret").assert_contains("OK");
     etcdctl
         .run("user add root:rootpw")
@@ -131,7 +131,7 @@ async fn assert_denies_anonymous_read(address: &str) {
 }
 
 #[test]
-fn member_restarted_after_crash_blocks_calls_until_it_has_quorum() {
+fn member_restarted_after_crash_serves_no_calls_until_it_has_quorum() {
     let mut cluster = cluster_with_secret();
     cluster.members.iter_mut().for_each(|member| member.kill());
     let address = cluster.members[0].address();
@@ -152,7 +152,7 @@ fn member_restarted_after_crash_blocks_calls_until_it_has_quorum() {
 }
 
 #[test]
-fn cleanly_stopped_member_serves_its_last_state_without_quorum() {
+fn member_restarted_after_clean_stop_serves_its_last_state_without_quorum() {
     let mut cluster = cluster_with_secret();
     cluster.members[1].kill();
     cluster.members[2].kill();
@@ -187,14 +187,14 @@ fn single_member_serves_acknowledged_writes_immediately_after_crash() {
 }
 
 #[test]
-fn joining_member_blocks_calls_until_it_has_caught_up() {
+fn joining_member_serves_no_calls_until_it_has_caught_up() {
     let mut cluster = GatehouseCluster::prepare(2, &FLAGS);
     let founder = format!("m0={}", cluster.members[0].peer_url());
     cluster.members[0].set_initial_cluster("new", &founder);
     cluster.members[0].start();
     cluster.members[0].wait_until_ready(1);
     let (address, peer_url) = (cluster.members[1].address(), cluster.members[1].peer_url());
-    let etcdctl = Etcdctl::anonymous(&cluster.members[0].address());
+    let etcdctl = EtcdctlRunner::anonymous(&cluster.members[0].address());
     etcdctl
         .run(&format!("member add m1 --learner --peer-urls={peer_url}"))
         .assert_contains("added to cluster");

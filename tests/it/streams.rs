@@ -8,7 +8,7 @@ use gatehouse::pb::etcdserverpb as pb;
 use pb::watch_request::RequestUnion;
 
 #[test]
-fn watch_progress_notification_is_never_below_the_watch_start_revision() {
+fn watch_gets_no_progress_notification_before_its_start_revision_is_reached() {
     let cluster = GatehouseCluster::start_in_memory(&["--watch-progress-notify-interval=100ms"]);
     let create = |watch_id, start_revision| {
         RequestUnion::CreateRequest(pb::WatchCreateRequest {
@@ -40,7 +40,7 @@ fn watch_progress_notification_is_never_below_the_watch_start_revision() {
 }
 
 #[test]
-fn lease_keep_alives_on_one_stream_share_fsyncs_and_are_answered_in_order() {
+fn lease_keep_alives_on_one_stream_are_batched_and_answered_in_order() {
     let cluster = GatehouseCluster::start(1, &[]);
     let address = cluster.members[0].address();
     let syncs = || -> u64 {

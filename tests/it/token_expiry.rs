@@ -59,7 +59,7 @@ async fn wait_for_expiry(client: &GrpcTestClient, pause: Duration) -> Duration {
 }
 
 #[test]
-fn token_is_refreshed_by_use_on_any_member_and_expires_when_idle() {
+fn auth_token_expires_only_when_it_is_unused_on_all_members() {
     let mut cluster = GatehouseCluster::start(3, &FLAGS);
     set_up_auth(&cluster.addresses());
     let anonymous: Vec<GrpcTestClient> = (cluster.members.iter())
@@ -85,7 +85,7 @@ fn token_is_refreshed_by_use_on_any_member_and_expires_when_idle() {
 }
 
 #[test]
-fn token_survives_restart_and_still_expires() {
+fn auth_token_survives_a_restart_and_expires_later() {
     let mut cluster = GatehouseCluster::start(1, &["--bcrypt-cost=4", "--auth-token-ttl=3"]);
     set_up_auth(&cluster.addresses());
     let address = cluster.members[0].address();

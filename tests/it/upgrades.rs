@@ -1,7 +1,7 @@
 //! Tests of rolling upgrades and mixed-version clusters. `--emulated-version` makes a member behave like an earlier
 //! release.
 
-use crate::etcdctl::Etcdctl;
+use crate::etcdctl::EtcdctlRunner;
 use crate::harness::{GatehouseCluster, eventually};
 use crate::http::client::http_request;
 
@@ -21,7 +21,7 @@ fn versions(address: &str) -> [String; 2] {
 fn new_feature_becomes_available_after_last_member_is_upgraded() {
     let mut cluster =
         GatehouseCluster::start(3, &[OLD_VERSION_FLAG, "--enable-v2", "--bcrypt-cost=4"]);
-    let all = Etcdctl::anonymous(&cluster.addresses());
+    let all = EtcdctlRunner::anonymous(&cluster.addresses());
     let put = |address: &str| http_request(address, "PUT /v2/keys/a?value=1", &[], "");
     for at in 0..3 {
         let address = cluster.members[at].address();
@@ -58,7 +58,7 @@ fn member_older_than_cluster_version_can_neither_join_nor_restart() {
     assert_eq!(versions(&first.address()), ["0.4.0", "0.4.0"]);
 
     let (name, url) = (second.name().to_owned(), second.peer_url());
-    let added = Etcdctl::anonymous(&first.address())
+    let added = EtcdctlRunner::anonymous(&first.address())
         .run(&format!("member add {name} --peer-urls={url} --learner"));
     assert_eq!(added.code, 0, "{added:?}");
     list += &format!(",{name}={url}");
@@ -80,7 +80,7 @@ fn member_older_than_cluster_version_can_neither_join_nor_restart() {
 }
 
 #[test]
-fn unknown_emulated_version_is_rejected() {
+fn emulated_version_flag_rejects_an_unknown_version() {
     for version in ["0.0", "9.9", "new"] {
         let mut command = crate::harness::gatehouse();
         command.arg(format!("--emulated-version={version}"));

@@ -70,13 +70,13 @@ async fn get(etcd: &gatehouse_madsim::Members, member: u64, serializable: bool) 
 }
 
 #[madsim::test]
-async fn linearizable_read_passes_the_checker() {
+async fn history_checker_accepts_a_linearizable_read() {
     let verdict = judged(false).await;
     assert_eq!(verdict.kind, VerdictKind::Ok, "{}", verdict.sentence);
 }
 
 #[madsim::test]
-async fn stale_serializable_read_is_reported_as_violation() {
+async fn history_checker_reports_a_stale_serializable_read_as_a_violation() {
     let verdict = judged(true).await;
     assert_eq!(verdict.kind, VerdictKind::Violation);
     assert!(

@@ -145,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn rng_between_includes_both_bounds_and_handles_edge_cases() {
+    fn rng_between_can_return_both_of_its_bounds() {
         let mut rng = Rng::new(3, RngPurpose::Windows);
         let seen: std::collections::BTreeSet<u64> = (0..200).map(|_| rng.between(4, 6)).collect();
         assert_eq!(seen.into_iter().collect::<Vec<_>>(), [4, 5, 6]);

@@ -10,7 +10,7 @@ mod made;
 
 use gatehouse_judge::jepsen::Recording;
 use gatehouse_judge::verdict::VerdictKind;
-use made::{HistoryParams, history};
+use made::{HistoryGeneratorParams, history};
 use std::collections::BTreeMap;
 use std::error::Error;
 use std::path::{Path, PathBuf};
@@ -25,7 +25,7 @@ const RUNS: u32 = 20;
 const LIMITS_MS: [(&str, f64); 2] = [("etcd-register", 15.0), ("2,000 calls", 80.0)];
 
 /// A group of history files whose results are reported together in one table row.
-struct HistoryGroup {
+struct HistoryFileGroup {
     name: String,
     files: Vec<PathBuf>,
 }
@@ -109,7 +109,7 @@ fn milliseconds(time: Duration) -> f64 {
 }
 
 /// Generates histories with 50 clients each, writes them to `directory`, and returns them in groups.
-fn generate_groups(directory: &Path) -> Result<Vec<HistoryGroup>, Box<dyn Error>> {
+fn generate_groups(directory: &Path) -> Result<Vec<HistoryFileGroup>, Box<dyn Error>> {
     let mut groups = Vec::new();
     for (what, lost, is_wrong) in [
         ("right", 0, false),
@@ -117,7 +117,7 @@ fn generate_groups(directory: &Path) -> Result<Vec<HistoryGroup>, Box<dyn Error>
         ("1 % lost", 1, false),
         ("1 % lost, one wrong get", 1, true),
     ] {
-        let size = HistoryParams {
+        let size = HistoryGeneratorParams {
             clients: 50,
             calls: 2_000,
             keys: 10,
@@ -126,7 +126,7 @@ fn generate_groups(directory: &Path) -> Result<Vec<HistoryGroup>, Box<dyn Error>
         };
         let file = directory.join(format!("{lost}-{is_wrong}.edn"));
         std::fs::write(&file, history(1, size))?;
-        groups.push(HistoryGroup {
+        groups.push(HistoryFileGroup {
             name: format!("2,000 calls of 50 clients, {what}"),
             files: vec![file],
         });
@@ -135,7 +135,7 @@ fn generate_groups(directory: &Path) -> Result<Vec<HistoryGroup>, Box<dyn Error>
 }
 
 /// Returns one group of history files for each subfolder of `folder`.
-fn read_groups(folder: &Path) -> Result<Vec<HistoryGroup>, Box<dyn Error>> {
+fn read_groups(folder: &Path) -> Result<Vec<HistoryFileGroup>, Box<dyn Error>> {
     let list = |folder: &Path| -> Result<Vec<PathBuf>, std::io::Error> {
         let entries = std::fs::read_dir(folder)?;
         let mut paths: Vec<PathBuf> = entries
@@ -149,7 +149,7 @@ fn read_groups(folder: &Path) -> Result<Vec<HistoryGroup>, Box<dyn Error>> {
         let files = list(&folder)?;
         let name = folder.file_name().unwrap_or_default().to_string_lossy();
         let name = format!("{name}, {} files", files.len());
-        groups.push(HistoryGroup { name, files });
+        groups.push(HistoryFileGroup { name, files });
     }
     Ok(groups)
 }

@@ -205,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn text_keeps_its_content_through_interning_and_json() {
+    fn text_is_unchanged_by_interning_and_by_a_json_round_trip() {
         let long = "x".repeat(INTERNED_BYTES_MAX + 1);
         let many: Vec<String> = (0..3 * INTERN_SLOTS)
             .map(|number| number.to_string())

@@ -139,7 +139,7 @@ async fn job(client: &mut Client, is_fenced: bool) -> Result<bool, Error> {
 }
 
 #[test]
-fn paused_worker_loses_a_job_unless_writes_are_fenced() {
+fn paused_worker_causes_a_lost_update_unless_writes_are_fenced() {
     assert!(lost_job(false).is_some());
     assert_eq!(lost_job(true), None);
 }

@@ -39,9 +39,9 @@ const RETRY_BACKOFF: Duration = Duration::from_millis(50);
 /// Shared record of the current raft leader, as `(term, member number)`. The record names the member that most recently
 /// became the leader. It is `None` if that member has since stepped down.
 #[derive(Clone, Default)]
-struct LeaderTracker(Arc<Mutex<Option<(u64, u64)>>>);
+struct RaftLeaderTracker(Arc<Mutex<Option<(u64, u64)>>>);
 
-impl LeaderTracker {
+impl RaftLeaderTracker {
     fn known(&self) -> MutexGuard<'_, Option<(u64, u64)>> {
         // Every update is a single assignment, so the value behind a poisoned lock is still valid.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
@@ -50,12 +50,12 @@ impl LeaderTracker {
 
 /// Observer that is notified when one member gains or loses the raft leadership. It updates the record of the current
 /// leader, which all members share.
-struct LeaderObserver {
+struct RaftLeaderObserver {
     member: u64,
-    leader: LeaderTracker,
+    leader: RaftLeaderTracker,
 }
 
-impl Observer for LeaderObserver {
+impl Observer for RaftLeaderObserver {
     fn observe(&self, event: ObservedEvent<'_>) {
         let ObservedEvent::Role { term, leader } = event else {
             return;
@@ -75,14 +75,14 @@ pub struct Members {
     machines: Vec<Machine>,
     addresses: Vec<IpAddr>,
     net: Arc<NetSim>,
-    leader: LeaderTracker,
+    leader: RaftLeaderTracker,
 }
 
 impl Cluster {
     /// Boots all members, each on its own madsim node, and returns once the cluster serves clients.
     pub async fn start(self, handle: &Handle) -> Members {
         syscall_shim::install();
-        let leader = LeaderTracker::default();
+        let leader = RaftLeaderTracker::default();
         let numbered_addresses = (1..).zip(self.addresses());
         let machines = numbered_addresses
             .map(|numbered_address| boot(&self, handle, numbered_address, &leader));
@@ -216,7 +216,7 @@ fn boot(
     cluster: &Cluster,
     handle: &Handle,
     (member, address): (u64, IpAddr),
-    leader: &LeaderTracker,
+    leader: &RaftLeaderTracker,
 ) -> Machine {
     let (disk, clock) = (SimDisk::new(madsim::rand::random()), SimClock::new());
     let config = cluster.settings((member, address));
@@ -226,7 +226,7 @@ fn boot(
         let parts = Parts {
             disk: Disk::simulated(own_disk.clone()),
             clock: Clock::simulated(own_clock.clone()),
-            observer: Arc::new(LeaderObserver {
+            observer: Arc::new(RaftLeaderObserver {
                 member,
                 leader: leader.clone(),
             }),

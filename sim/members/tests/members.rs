@@ -168,6 +168,6 @@ fn cluster_keeps_serving_when_the_leaders_disk_is_full() {
 
 #[test]
 #[should_panic(expected = "1 to 7 members, not 8")]
-fn cluster_with_more_than_seven_members_panics() {
+fn creating_a_cluster_with_more_than_seven_members_panics() {
     let _ = Cluster::new(8);
 }

@@ -1,7 +1,8 @@
 //! Clap definition of the command line. [`crate::cli::checked_args`] holds the validated settings.
 
 use crate::cli::options::{
-    CommonOptions, DeterminismOptions, JobOptions, OutputOptions, ReportOptions, SimulationOptions,
+    CommonOptions, DeterminismOptions, OutputOptions, ParallelismOptions, ReportOptions,
+    SimulationOptions,
 };
 use clap::{Parser, Subcommand};
 use gatehouse_judge::jepsen::Object;
@@ -47,7 +48,7 @@ pub(crate) enum SimulatorCommand {
     /// Repeats one run exactly; --verbose also prints its debug log
     Replay {
         #[command(flatten)]
-        what: PlanArgs,
+        what: PlanSelectionArgs,
         /// Logs the run at debug level
         #[arg(long)]
         verbose: bool,
@@ -61,14 +62,14 @@ pub(crate) enum SimulatorCommand {
     /// Minimises a failing test plan. Saves the result in scenarios/found, or in the report directory if --bug is given
     Shrink {
         #[command(flatten)]
-        what: PlanArgs,
+        what: PlanSelectionArgs,
         /// Time limit for shrinking, in minutes [default: 1]
         #[arg(long, value_name = "M", value_parser = parse_minutes)]
         minutes: Option<Duration>,
         #[command(flatten)]
         server: SimulationOptions,
         #[command(flatten)]
-        jobs: JobOptions,
+        jobs: ParallelismOptions,
         #[command(flatten)]
         kept: ReportOptions,
         #[command(flatten)]
@@ -93,7 +94,7 @@ pub(crate) enum SimulatorCommand {
     /// Enables each planted (deliberate) bug in turn. Reports which correctness property detected the bug, and how
     /// quickly
     #[command(after_help = planted_bugs_help())]
-    Bugs(BugsArgs),
+    Bugs(BugsCommandArgs),
     /// Writes an HTML report for a history file. If given a directory of results from `run` or `fuzz`, summarises them
     /// instead
     Report {
@@ -149,7 +150,7 @@ pub(crate) struct FuzzArgs {
 
 /// Arguments of the `bugs` command.
 #[derive(Clone, Debug, clap::Args)]
-pub(crate) struct BugsArgs {
+pub(crate) struct BugsCommandArgs {
     /// Names of the planted bugs to search for [default: all planted bugs]
     pub(crate) slugs: Vec<String>,
     /// Searches with generated plans instead of scenarios [default seeds: 1..10000]
@@ -166,14 +167,14 @@ pub(crate) struct BugsArgs {
     #[command(flatten)]
     server: SimulationOptions,
     #[command(flatten)]
-    jobs: JobOptions,
+    jobs: ParallelismOptions,
     #[command(flatten)]
     output: OutputOptions,
 }
 
 /// Command-line arguments of the `replay` and `shrink` commands that select one test plan and the seed to run it with.
 #[derive(Clone, Debug, clap::Args)]
-pub(crate) struct PlanArgs {
+pub(crate) struct PlanSelectionArgs {
     /// Plan to run: a plan file, a scenario's name or a seed. A seed selects a generated plan, unless --scenario names
     /// the scenario to run with it
     #[arg(value_name = "SEED|PLAN.toml")]
@@ -216,7 +217,7 @@ impl SimulatorArgs {
             Some(SimulatorCommand::Twice { server, output, .. }) => {
                 (Some(server), None, None, output)
             }
-            Some(SimulatorCommand::Bugs(BugsArgs {
+            Some(SimulatorCommand::Bugs(BugsCommandArgs {
                 server,
                 jobs,
                 output,

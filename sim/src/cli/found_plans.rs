@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 const COMMENT_WIDTH: usize = 118;
 
 /// A directory and a file name under which a test plan can be saved.
-pub(crate) struct PlanDestination {
+pub(crate) struct PlanFileDestination {
     /// Directory in which to save the plan. If the directory is missing, it is created, but its parent is not. A
     /// missing parent means that the program is not running in a checkout of the repository.
     pub(crate) directory: PathBuf,
@@ -30,7 +30,7 @@ pub(crate) struct PlanDestination {
 pub(crate) fn save(
     plan: &mut Plan,
     origin: &str,
-    destinations: &[PlanDestination],
+    destinations: &[PlanFileDestination],
 ) -> io::Result<PathBuf> {
     let mut errors = Vec::new();
     for destination in destinations {
@@ -42,8 +42,12 @@ pub(crate) fn save(
     Err(io::Error::other(errors.join("; ")))
 }
 
-fn save_to(plan: &mut Plan, origin: &str, destination: &PlanDestination) -> io::Result<PathBuf> {
-    let PlanDestination { directory, name } = destination;
+fn save_to(
+    plan: &mut Plan,
+    origin: &str,
+    destination: &PlanFileDestination,
+) -> io::Result<PathBuf> {
+    let PlanFileDestination { directory, name } = destination;
     if let Err(error) = fs::create_dir(directory)
         && !directory.is_dir()
     {
@@ -104,8 +108,8 @@ mod tests {
     use super::*;
     use gatehouse_sim::fuzz::{self, FuzzProfile};
 
-    fn destination_in(directory: &Path) -> PlanDestination {
-        PlanDestination {
+    fn destination_in(directory: &Path) -> PlanFileDestination {
+        PlanFileDestination {
             directory: directory.to_owned(),
             name: "find".to_owned(),
         }
@@ -127,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn plan_is_saved_in_the_next_directory_if_the_first_cannot_be_written() {
+    fn saving_a_plan_falls_back_to_the_next_writable_directory() {
         let directory = tempfile::tempdir().unwrap();
         let missing = directory.path().join("no-source-tree/found");
         let no_directory = directory.path().join("file");

@@ -72,7 +72,7 @@ fn print_clap_output(clap_error: &clap::Error) -> u8 {
         return report_error(&stdout_closed_error());
     }
     match clap_error.print().and_then(|()| io::stdout().flush()) {
-        Ok(()) => ExitStatus::Expected as u8,
+        Ok(()) => ExitStatus::Success as u8,
         Err(error) => report_error(&CommandError::Io(error)),
     }
 }

@@ -10,7 +10,7 @@ pub(crate) struct CommonOptions {
     #[command(flatten)]
     pub(crate) server: SimulationOptions,
     #[command(flatten)]
-    pub(crate) jobs: JobOptions,
+    pub(crate) jobs: ParallelismOptions,
     #[command(flatten)]
     pub(crate) kept: ReportOptions,
     #[command(flatten)]
@@ -34,7 +34,7 @@ pub(crate) struct SimulationOptions {
 
 /// Command-line option that sets the number of simulation runs to execute in parallel.
 #[derive(Clone, Debug, Default, clap::Args)]
-pub(crate) struct JobOptions {
+pub(crate) struct ParallelismOptions {
     /// Number of runs to execute in parallel [default: number of processors]
     #[arg(long, value_name = "J", value_parser = clap::value_parser!(u16).range(1..=1024))]
     pub(crate) jobs: Option<u16>,

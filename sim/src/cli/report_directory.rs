@@ -149,7 +149,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn history_of_a_different_plan_is_backed_up_before_overwriting() {
+    fn saving_a_history_backs_up_a_same_named_history_of_another_plan() {
         let directory = tempfile::TempDir::new().unwrap();
         for (key, files) in [("a", 1), ("a", 1), ("b", 2)] {
             let text = format!(

@@ -15,7 +15,7 @@ use std::time::Duration;
 
 /// The open file in which a `fuzz` command stores the result of each run. The file stays locked until the command ends,
 /// so that two commands cannot interleave their lines.
-pub(crate) struct ResultsFile(File);
+pub(crate) struct FuzzResultsFile(File);
 
 /// Result of an earlier run, as read from a results file or rebuilt from its history.
 #[derive(Debug, Deserialize)]
@@ -98,18 +98,18 @@ impl StoredRunResult {
     }
 }
 
-impl ResultsFile {
+impl FuzzResultsFile {
     /// Starts an empty results file. Existing results may have taken hours to produce, so they are first copied to a
     /// backup file. Returns the results file and the path of the backup, if one was made.
     ///
     /// # Errors
     /// Returns an error on an I/O failure, or if another `fuzz` process has locked the file.
-    pub(crate) fn create(path: &Path) -> io::Result<(ResultsFile, Option<PathBuf>)> {
+    pub(crate) fn create(path: &Path) -> io::Result<(FuzzResultsFile, Option<PathBuf>)> {
         let mut file = open_locked(path)?;
         let backup = back_up(path, &mut file)?;
         file.set_len(0).map_err(with_path(path))?;
         file.rewind().map_err(with_path(path))?;
-        Ok((ResultsFile(file), backup))
+        Ok((FuzzResultsFile(file), backup))
     }
 
     /// Opens the results file for appending, creating it if necessary, and returns the runs in it. An incomplete last
@@ -118,12 +118,12 @@ impl ResultsFile {
     /// # Errors
     /// Returns an error on an I/O failure, if another `fuzz` process has locked the file, or if a line is not a valid
     /// run.
-    pub(crate) fn resume(path: &Path) -> io::Result<(ResultsFile, Vec<StoredRunResult>)> {
+    pub(crate) fn resume(path: &Path) -> io::Result<(FuzzResultsFile, Vec<StoredRunResult>)> {
         let mut file = open_locked(path)?;
         let (runs, complete_len) = read(path, &file)?;
         file.set_len(complete_len)?;
         file.seek(SeekFrom::Start(complete_len))?;
-        Ok((ResultsFile(file), runs))
+        Ok((FuzzResultsFile(file), runs))
     }
 
     /// Reads the runs in a results file without modifying it.
@@ -236,25 +236,25 @@ mod tests {
         let path = directory.path().join("runs.jsonl");
         let line = |seed| line(seed, "ok", "");
         std::fs::write(&path, format!("{}\n{}{}", line(1), line(2), &line(3)[..20])).unwrap();
-        let (mut file, runs) = ResultsFile::resume(&path).unwrap();
+        let (mut file, runs) = FuzzResultsFile::resume(&path).unwrap();
         assert_eq!(runs.iter().map(|run| run.seed).collect::<Vec<_>>(), [1, 2]);
         file.0.write_all(line(3).as_bytes()).unwrap();
         drop(file);
-        let (_, runs) = ResultsFile::resume(&path).unwrap();
+        let (_, runs) = FuzzResultsFile::resume(&path).unwrap();
         assert_eq!(runs.len(), 3);
         std::fs::write(&path, "no run\n").unwrap();
-        let error = ResultsFile::resume(&path).err().unwrap();
+        let error = FuzzResultsFile::resume(&path).err().unwrap();
         assert!(error.to_string().contains("runs.jsonl:1: "), "{error}");
     }
 
     #[test]
-    fn results_file_cannot_be_opened_by_two_fuzz_sessions_at_once() {
+    fn results_file_cannot_be_opened_by_two_fuzz_commands_at_once() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("runs.jsonl");
-        let first = ResultsFile::create(&path).unwrap();
+        let first = FuzzResultsFile::create(&path).unwrap();
         let errors = [
-            ResultsFile::create(&path).err().unwrap(),
-            ResultsFile::resume(&path).err().unwrap(),
+            FuzzResultsFile::create(&path).err().unwrap(),
+            FuzzResultsFile::resume(&path).err().unwrap(),
         ];
         for error in errors {
             let message = error.to_string();
@@ -264,29 +264,29 @@ mod tests {
             );
         }
         drop(first);
-        ResultsFile::create(&path).unwrap();
+        FuzzResultsFile::create(&path).unwrap();
     }
 
     #[test]
-    fn new_fuzz_session_backs_up_earlier_results() {
+    fn new_fuzz_command_backs_up_an_existing_results_file() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("fuzz.runs.jsonl");
         for seed in 1..=2 {
             std::fs::write(&path, line(seed, "ok", "")).unwrap();
-            let (_, backup) = ResultsFile::create(&path).unwrap();
+            let (_, backup) = FuzzResultsFile::create(&path).unwrap();
             let backup = backup.unwrap();
             assert_eq!(
                 backup,
                 directory.path().join(format!("fuzz.runs.jsonl.{seed}"))
             );
-            assert_eq!(ResultsFile::read(&backup).unwrap()[0].seed, seed);
-            assert!(ResultsFile::read(&path).unwrap().is_empty());
+            assert_eq!(FuzzResultsFile::read(&backup).unwrap()[0].seed, seed);
+            assert!(FuzzResultsFile::read(&path).unwrap().is_empty());
         }
-        assert_eq!(ResultsFile::create(&path).unwrap().1, None);
+        assert_eq!(FuzzResultsFile::create(&path).unwrap().1, None);
     }
 
     #[test]
-    fn duplicate_runs_are_counted_once_and_failures_are_kept() {
+    fn deduplicating_run_results_prefers_the_failing_duplicate() {
         let (old, new) = (",\"commit\":\"a\"", ",\"commit\":\"b\"");
         let lines = [
             line(2, "ok", new),

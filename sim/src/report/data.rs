@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 
 /// Data of one run for the HTML report. Times are in microseconds since the start of the run.
 #[derive(Serialize)]
-pub(super) struct ReportData {
+pub(super) struct HtmlReportData {
     scenario: String,
     seed: u64,
     bug: Option<String>,
@@ -25,9 +25,9 @@ pub(super) struct ReportData {
     /// Numbers of the client calls that the checker's verdict names as part of the failure.
     named: Vec<u64>,
     again: Vec<String>,
-    pub(super) calls: Vec<ReportCall>,
+    pub(super) calls: Vec<HtmlReportCall>,
     members: Vec<MemberTimeline>,
-    entries: Vec<ReportLogEntry>,
+    entries: Vec<HtmlReportLogEntry>,
     pub(super) faults: Vec<(u64, String)>,
     marks: CoverageCounts,
     /// Raft messages between members, or `None` if the history does not record them.
@@ -37,7 +37,7 @@ pub(super) struct ReportData {
 
 /// One client call, as shown in the report.
 #[derive(Serialize)]
-pub(super) struct ReportCall {
+pub(super) struct HtmlReportCall {
     pub(super) number: u64,
     pub(super) client: String,
     pub(super) member: u64,
@@ -67,7 +67,7 @@ struct MemberTimeline {
 
 /// One raft log entry and its outcome, as shown in the report.
 #[derive(Serialize)]
-struct ReportLogEntry {
+struct HtmlReportLogEntry {
     index: u64,
     term: u64,
     call: Option<u64>,
@@ -85,10 +85,10 @@ struct ReportLogEntry {
     others: Vec<(u64, String)>,
 }
 
-impl ReportData {
-    pub(super) fn of(history: &History, verdict: &Verdict, again: &[String]) -> ReportData {
+impl HtmlReportData {
+    pub(super) fn of(history: &History, verdict: &Verdict, again: &[String]) -> HtmlReportData {
         let header = &history.header;
-        let mut builder = ReportDataBuilder::default();
+        let mut builder = HtmlReportDataBuilder::default();
         builder.members.resize_with(
             usize::try_from(header.members).unwrap_or(0),
             MemberTimeline::default,
@@ -96,7 +96,7 @@ impl ReportData {
         for event in &history.events {
             builder.add_event(event.at_us, &event.what);
         }
-        let ReportDataBuilder {
+        let HtmlReportDataBuilder {
             calls,
             members,
             entries,
@@ -105,7 +105,7 @@ impl ReportData {
             ..
         } = builder;
         let summary = Summary::new(verdict, history);
-        ReportData {
+        HtmlReportData {
             headline: summary.headline,
             details: summary.details,
             scenario: header.scenario.clone(),
@@ -129,10 +129,10 @@ impl ReportData {
     }
 }
 
-impl ReportCall {
+impl HtmlReportCall {
     /// Builds the report's entry for a call from the `Invoke` event that starts the call. The entry has no outcome yet.
     /// Returns `None` if `event` is of another kind.
-    fn from_invoke(at: u64, event: &What) -> Option<ReportCall> {
+    fn from_invoke(at: u64, event: &What) -> Option<HtmlReportCall> {
         let What::Invoke {
             call,
             client,
@@ -143,7 +143,7 @@ impl ReportCall {
         else {
             return None;
         };
-        Some(ReportCall {
+        Some(HtmlReportCall {
             number: *call,
             client: client.to_string(),
             member: *member,
@@ -160,20 +160,20 @@ impl ReportCall {
 
 /// Accumulates the report's data while the events of a history are read.
 #[derive(Default)]
-struct ReportDataBuilder {
-    calls: Vec<ReportCall>,
+struct HtmlReportDataBuilder {
+    calls: Vec<HtmlReportCall>,
     /// Maps each request id found in the raft log to the number of the client call that caused that log entry.
     calls_by_request_id: BTreeMap<u64, u64>,
     members: Vec<MemberTimeline>,
-    entries: BTreeMap<u64, ReportLogEntry>,
+    entries: BTreeMap<u64, HtmlReportLogEntry>,
     faults: Vec<(u64, String)>,
     messages: Option<Vec<Messages>>,
 }
 
-impl ReportDataBuilder {
+impl HtmlReportDataBuilder {
     fn add_event(&mut self, at: u64, event: &What) {
         match event {
-            What::Invoke { .. } => self.calls.extend(ReportCall::from_invoke(at, event)),
+            What::Invoke { .. } => self.calls.extend(HtmlReportCall::from_invoke(at, event)),
             What::Return { call, outcome } => {
                 if let Some(call) = self.call(*call) {
                     call.to = Some(at);
@@ -249,7 +249,7 @@ impl ReportDataBuilder {
         self.faults.push((at, description.to_owned()));
     }
 
-    fn call(&mut self, number: u64) -> Option<&mut ReportCall> {
+    fn call(&mut self, number: u64) -> Option<&mut HtmlReportCall> {
         // Calls are numbered in the order in which they start, so the list is sorted.
         let position = self.calls.binary_search_by_key(&number, |call| call.number);
         self.calls.get_mut(position.ok()?)
@@ -280,7 +280,7 @@ impl ReportDataBuilder {
         let entry = self
             .entries
             .entry(applied.index)
-            .or_insert_with(|| ReportLogEntry {
+            .or_insert_with(|| HtmlReportLogEntry {
                 index: applied.index,
                 term: applied.term,
                 call: number,

@@ -7,11 +7,11 @@ mod story;
 #[cfg(test)]
 mod tests;
 
-use data::ReportData;
+use data::HtmlReportData;
 use gatehouse_judge::record::History;
 use gatehouse_judge::verdict::Verdict;
 use serde::Serialize;
-use story::SummaryEvent;
+use story::RunSummaryEvent;
 
 /// HTML template of the report. The run's data replaces [`DATA_PLACEHOLDER`]. The script that displays raft messages
 /// replaces `MESSAGES_PLACEHOLDER`.
@@ -22,25 +22,25 @@ const MESSAGES_PLACEHOLDER: &str = "{{messages}}";
 
 /// All data that is embedded in the report page as JSON.
 #[derive(Serialize)]
-struct PageContent<'p> {
+struct HtmlReportContent<'p> {
     #[serde(flatten)]
-    data: ReportData,
-    story: Vec<SummaryEvent>,
+    data: HtmlReportData,
+    story: Vec<RunSummaryEvent>,
     /// TOML text of the plan that was run, if it is known.
     #[serde(skip_serializing_if = "Option::is_none")]
     plan: Option<&'p str>,
 }
 
-impl<'p> PageContent<'p> {
+impl<'p> HtmlReportContent<'p> {
     fn of(
         history: &History,
         verdict: &Verdict,
         again: &[String],
         plan: Option<&'p str>,
-    ) -> PageContent<'p> {
-        let data = ReportData::of(history, verdict, again);
+    ) -> HtmlReportContent<'p> {
+        let data = HtmlReportData::of(history, verdict, again);
         let story = story::summary_events(&data, &verdict.calls);
-        PageContent { data, story, plan }
+        HtmlReportContent { data, story, plan }
     }
 }
 
@@ -57,7 +57,7 @@ pub fn page_with_plan(
     again: &[String],
     plan: Option<&str>,
 ) -> String {
-    let content = PageContent::of(history, verdict, again, plan);
+    let content = HtmlReportContent::of(history, verdict, again, plan);
     let data = serde_json::to_string(&content).expect("the page content can be serialised as JSON");
     let page = PAGE_TEMPLATE.replacen(MESSAGES_PLACEHOLDER, MESSAGES_SCRIPT, 1);
     // Escape `<`, so that a value containing `</script>` cannot end the data element.
@@ -66,7 +66,7 @@ pub fn page_with_plan(
 
 /// Returns a summary of the run's most important calls and faults, in at most twelve lines.
 pub fn story(history: &History, verdict: &Verdict) -> Vec<String> {
-    let content = PageContent::of(history, verdict, &[], None);
-    let line = |step: &SummaryEvent| format!("{:>9}  {}", step.at, step.what);
+    let content = HtmlReportContent::of(history, verdict, &[], None);
+    let line = |step: &RunSummaryEvent| format!("{:>9}  {}", step.at, step.what);
     content.story.iter().map(line).collect()
 }

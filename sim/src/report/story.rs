@@ -1,6 +1,6 @@
 //! Selects the most important calls and faults of a run, at most twelve, for the summary ("story") in the report.
 
-use super::data::{ReportCall, ReportData};
+use super::data::{HtmlReportCall, HtmlReportData};
 use gatehouse_judge::words;
 use serde::Serialize;
 
@@ -12,7 +12,7 @@ const SUMMARY_EVENTS_PER_KIND_MAX: usize = 3;
 
 /// One event in the summary of a run: a call or a fault.
 #[derive(Serialize)]
-pub(super) struct SummaryEvent {
+pub(super) struct RunSummaryEvent {
     /// Virtual time of the event, formatted for display.
     pub(super) at: String,
     pub(super) what: String,
@@ -25,8 +25,8 @@ pub(super) struct SummaryEvent {
 /// The summary contains the calls that the verdict names; `named` holds their numbers. It also contains the last few
 /// faults, auth changes and writes that began before those calls ended. If the run has only a few other calls, they are
 /// included too.
-pub(super) fn summary_events(data: &ReportData, named: &[u64]) -> Vec<SummaryEvent> {
-    let (verdict_calls, mut others): (Vec<&ReportCall>, Vec<&ReportCall>) = data
+pub(super) fn summary_events(data: &HtmlReportData, named: &[u64]) -> Vec<RunSummaryEvent> {
+    let (verdict_calls, mut others): (Vec<&HtmlReportCall>, Vec<&HtmlReportCall>) = data
         .calls
         .iter()
         .partition(|call| named.contains(&call.number));
@@ -48,14 +48,14 @@ pub(super) fn summary_events(data: &ReportData, named: &[u64]) -> Vec<SummaryEve
             && member.is_none_or(|member| what.contains(member))
     });
     let mut faults = faults.rev().map(|(at, what)| {
-        let step = SummaryEvent {
+        let step = RunSummaryEvent {
             at: words::seconds(*at),
             what: what.clone(),
             named: *what == data.sentence,
         };
         (*at, step)
     });
-    let mut steps: Vec<(u64, SummaryEvent)> = verdict_calls
+    let mut steps: Vec<(u64, RunSummaryEvent)> = verdict_calls
         .iter()
         .map(|call| call_event(call, true))
         .collect();
@@ -90,12 +90,12 @@ fn is_member(word: &str) -> bool {
 ///
 /// This is false for the simulator's own calls, which set up the cluster and check its liveness. It is also false for
 /// the internal requests that a member makes while it executes a client's lock call.
-fn is_from_plan_client(call: &ReportCall) -> bool {
+fn is_from_plan_client(call: &HtmlReportCall) -> bool {
     call.client != "setup" && !call.client.starts_with("liveness") && !call.client.contains(" by n")
 }
 
 /// Whether the call is a successful write.
-fn changes_keys(call: &ReportCall) -> bool {
+fn changes_keys(call: &HtmlReportCall) -> bool {
     let kinds = [
         "put",
         "delete",
@@ -109,7 +109,7 @@ fn changes_keys(call: &ReportCall) -> bool {
 }
 
 /// Whether the call is a successful auth change.
-fn changes_auth(call: &ReportCall) -> bool {
+fn changes_auth(call: &HtmlReportCall) -> bool {
     let kinds = ["user-", "role-", "grant-", "revoke-", "change-", "auth-"];
     let reads = [
         "user-get",
@@ -123,7 +123,7 @@ fn changes_auth(call: &ReportCall) -> bool {
         && !reads.iter().any(|kind| call.op.starts_with(kind))
 }
 
-fn call_event(call: &ReportCall, named: bool) -> (u64, SummaryEvent) {
+fn call_event(call: &HtmlReportCall, named: bool) -> (u64, RunSummaryEvent) {
     let token = call.token.map(|login| format!(", token of call {login}"));
     let end = call.to.map(|to| format!(", until {}", words::seconds(to)));
     let what = format!(
@@ -137,5 +137,5 @@ fn call_event(call: &ReportCall, named: bool) -> (u64, SummaryEvent) {
         call.outcome
     );
     let at = words::seconds(call.from);
-    (call.from, SummaryEvent { at, what, named })
+    (call.from, RunSummaryEvent { at, what, named })
 }

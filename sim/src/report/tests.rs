@@ -57,7 +57,7 @@ fn html_report_is_built_for_a_history_without_raft_messages() {
 }
 
 #[test]
-fn html_in_client_data_is_escaped() {
+fn html_report_escapes_markup_in_client_data() {
     let text = r#"
 version = 1
 name = "t"

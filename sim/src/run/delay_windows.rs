@@ -20,21 +20,25 @@ const UNRECORDED_DELAY_MS_MAX: u64 = 1_000;
 /// window (a point in the code where a delay can be added). It also remembers when the long delays end. Clones share
 /// the same state.
 #[derive(Clone)]
-pub(crate) struct DelayWindowTracker(Arc<Mutex<DelayWindowStats>>);
+pub(crate) struct InjectedDelayTracker(Arc<Mutex<InjectedDelayStats>>);
 
 #[derive(Default)]
-struct DelayWindowStats {
+struct InjectedDelayStats {
     counts: [u64; DelayWindow::ALL.len()],
     /// Time at which the last injected stall ends, or `None` if there has been no stall. A stall is a long delay that
     /// blocks a whole member instead of a single request.
-    held_until: Option<Instant>,
+    stalled_until: Option<Instant>,
 }
 
-impl DelayWindowTracker {
+impl InjectedDelayTracker {
     /// Starts injecting the delays that `plan` specifies into the simulation on the current thread. Each delay is added
     /// at a delay window, which is a named point in the server's code.
-    pub(crate) fn install(plan: &Plan, seed: u64, recorder: HistoryRecorder) -> DelayWindowTracker {
-        let tracker = DelayWindowTracker(Arc::default());
+    pub(crate) fn install(
+        plan: &Plan,
+        seed: u64,
+        recorder: HistoryRecorder,
+    ) -> InjectedDelayTracker {
+        let tracker = InjectedDelayTracker(Arc::default());
         let counter = tracker.clone();
         let mut rng = Rng::new(seed, RngPurpose::Windows);
         let held: Vec<_> = plan.windows.clone();
@@ -61,7 +65,7 @@ impl DelayWindowTracker {
                     DelayWindow::CommitToPublish | DelayWindow::SnapshotPartToNext
                 ) {
                     let mut stats = counter.stats();
-                    stats.held_until = stats.held_until.max(Some(Instant::now() + delay));
+                    stats.stalled_until = stats.stalled_until.max(Some(Instant::now() + delay));
                 }
             }
             delay
@@ -79,13 +83,13 @@ impl DelayWindowTracker {
             counter.count(window);
             Duration::ZERO
         })));
-        let held_until = self.stats().held_until;
+        let held_until = self.stats().stalled_until;
         if let Some(end) = held_until {
             sleep_until(end).await;
         }
     }
 
-    fn stats(&self) -> MutexGuard<'_, DelayWindowStats> {
+    fn stats(&self) -> MutexGuard<'_, InjectedDelayStats> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 /// Number of client calls in a run, by outcome.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct OutcomeCounts {
+pub(crate) struct CallOutcomeCounts {
     /// Number of logins that returned a token.
     pub(crate) logins_ok: u64,
     /// Number of logins that were rejected. Logins that failed with `Unavailable` are not counted.
@@ -41,11 +41,11 @@ fn completed_calls(history: &History) -> impl Iterator<Item = (&str, &Op, &Outco
         })
 }
 
-impl OutcomeCounts {
+impl CallOutcomeCounts {
     /// Counts the outcomes of the calls made by the clients that the plan defines. It does not count the simulator's
     /// own calls, which set up the cluster at the start and check its liveness at the end.
-    pub(crate) fn count(plan: &Plan, history: &History) -> OutcomeCounts {
-        let mut counts = OutcomeCounts::default();
+    pub(crate) fn count(plan: &Plan, history: &History) -> CallOutcomeCounts {
+        let mut counts = CallOutcomeCounts::default();
         for (client, op, outcome) in completed_calls(history) {
             if !plan.clients.iter().any(|known| known.is_called(client)) {
                 continue;
@@ -108,7 +108,7 @@ impl OutcomeCounts {
 /// A period in which a client kept retrying a call without getting a definite response. A definite response is a
 /// success or `PermissionDenied`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct ResponseGap {
+pub(crate) struct ClientWaitPeriod {
     /// Name of the client.
     pub(crate) client: String,
     /// Number of the call with which the client's wait began.
@@ -123,10 +123,10 @@ pub(crate) struct ResponseGap {
 ///
 /// A wait starts when the client sends a call. If the call fails with any other error, the wait continues through the
 /// retries.
-pub(crate) fn longest_gap(plan: &Plan, history: &History) -> Option<ResponseGap> {
+pub(crate) fn longest_gap(plan: &Plan, history: &History) -> Option<ClientWaitPeriod> {
     let mut client_by_call = BTreeMap::new();
     let mut waiting: BTreeMap<&str, (u64, u64)> = BTreeMap::new();
-    let mut longest: Option<ResponseGap> = None;
+    let mut longest: Option<ClientWaitPeriod> = None;
     for event in &history.events {
         match &event.what {
             What::Invoke { call, client, .. }
@@ -144,7 +144,7 @@ pub(crate) fn longest_gap(plan: &Plan, history: &History) -> Option<ResponseGap>
                 };
                 let duration = Duration::from_micros(event.at_us - since);
                 if longest.as_ref().is_none_or(|gap| duration > gap.duration) {
-                    longest = Some(ResponseGap {
+                    longest = Some(ClientWaitPeriod {
                         client: client.to_owned(),
                         call: first,
                         duration,
@@ -238,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn client_wait_is_measured_from_first_failed_call_to_next_definite_response() {
+    fn client_wait_lasts_from_first_attempt_until_success_or_denial() {
         let rows = [
             (vec![(0, 5, ok()), (100, 110, ok())], (2, 10)),
             (
@@ -263,7 +263,7 @@ mod tests {
             let gap = longest_gap(&plan(), &history(&calls)).unwrap();
             assert_eq!(
                 gap,
-                ResponseGap {
+                ClientWaitPeriod {
                     client: "c".into(),
                     call,
                     duration: Duration::from_millis(ms)
@@ -273,17 +273,17 @@ mod tests {
     }
 
     #[test]
-    fn coverage_message_lists_every_count_below_its_expected_minimum() {
+    fn coverage_failure_message_lists_every_count_that_is_too_low() {
         let history = history(&[
             (0, 1, ok()),
             (2, 3, ok()),
             (4, 5, refused("PermissionDenied")),
             (6, 7, unknown()),
         ]);
-        let counts = OutcomeCounts::count(&plan(), &history);
+        let counts = CallOutcomeCounts::count(&plan(), &history);
         assert_eq!(
             counts,
-            OutcomeCounts {
+            CallOutcomeCounts {
                 logins_ok: 0,
                 logins_refused: 0,
                 allowed: 2,

@@ -1,6 +1,6 @@
 //! The liveness check, which runs after all faults are healed and verifies that the cluster makes progress again.
 //!
-//! On every voter, a fresh login and a permitted write must succeed within [`LivenessLimits::service`]. All voters must
+//! On every voter, a fresh login and a permitted write must succeed within [`LivenessCheckTimeouts::service`]. All voters must
 //! then reach the same applied index, and the hashes of their state at that index are recorded for the checker. All
 //! learners must catch up with that index. The plan's simulated costs (latency, bandwidth, disk sync time and CPU time)
 //! still apply, and the time limits grow with them.
@@ -52,7 +52,7 @@ const RECOVERY_ROUND_TRIPS: u64 = 12 + CALL_ROUND_TRIPS;
 
 /// Time limits of the liveness check, in virtual time.
 #[derive(Clone, Copy)]
-struct LivenessLimits {
+struct LivenessCheckTimeouts {
     /// Maximum time that a member may take to serve requests again, counted from the moment at which all faults were
     /// healed.
     service: Duration,
@@ -62,8 +62,8 @@ struct LivenessLimits {
     call: Duration,
 }
 
-impl LivenessLimits {
-    fn of(plan: &Plan) -> LivenessLimits {
+impl LivenessCheckTimeouts {
+    fn of(plan: &Plan) -> LivenessCheckTimeouts {
         // The constants already cover the round trips of a local network.
         let is_high_latency = plan.long_round_trip_ms().is_some();
         let round_trip = plan.sync_ms()
@@ -82,7 +82,7 @@ impl LivenessLimits {
         let service = recovery + RECOVERY_ROUND_TRIPS * round_trip + catch_up;
         // A client may first have to detect that its own connection is dead.
         let service = Duration::from_millis(service) + 2 * client_keepalive(plan);
-        LivenessLimits {
+        LivenessCheckTimeouts {
             service,
             same_index: Duration::from_millis(SAME_INDEX_MS).max(2 * service),
             call: Duration::from_millis(CALL_MS + CALL_ROUND_TRIPS * round_trip),
@@ -128,7 +128,7 @@ pub(crate) async fn check(context: &Arc<RunContext>) -> Result<(), LivenessFailu
         .map(|member| {
             let context = Arc::clone(context);
             context.cluster.clients().clone().spawn(async move {
-                LivenessClient::new(&context, member, healed_at)
+                LivenessCheckClient::new(&context, member, healed_at)
                     .log_in_and_write()
                     .await
             })
@@ -168,24 +168,24 @@ pub(crate) async fn check(context: &Arc<RunContext>) -> Result<(), LivenessFailu
 
 /// Client that the liveness check uses to test one member. After all faults are healed, it checks that the member
 /// serves a login and a write.
-struct LivenessClient {
+struct LivenessCheckClient {
     context: Arc<RunContext>,
     member: u64,
     user: Option<LivenessCheck>,
     caller: RecordingClient,
     healed_at: Instant,
-    limits: LivenessLimits,
+    limits: LivenessCheckTimeouts,
 }
 
-impl LivenessClient {
-    fn new(context: &Arc<RunContext>, member: u64, healed_at: Instant) -> LivenessClient {
-        LivenessClient {
+impl LivenessCheckClient {
+    fn new(context: &Arc<RunContext>, member: u64, healed_at: Instant) -> LivenessCheckClient {
+        LivenessCheckClient {
             context: Arc::clone(context),
             member,
             user: context.plan.liveness.clone(),
             caller: context.new_client(format!("liveness-{member}"), None),
             healed_at,
-            limits: LivenessLimits::of(&context.plan),
+            limits: LivenessCheckTimeouts::of(&context.plan),
         }
     }
 
@@ -323,7 +323,7 @@ async fn record_hashes(
     mut token: Option<ClientToken>,
 ) -> Result<(), String> {
     let mut hashes_by_index: BTreeMap<u64, BTreeMap<u64, HashKvResponse>> = BTreeMap::new();
-    let (start, limits) = (Instant::now(), LivenessLimits::of(&context.plan));
+    let (start, limits) = (Instant::now(), LivenessCheckTimeouts::of(&context.plan));
     // Last time at which all members responded.
     let mut all_responded_at = start;
     let mut callers: BTreeMap<u64, RecordingClient> = BTreeMap::new();
@@ -445,7 +445,7 @@ async fn log_in(
         member,
         op: &op,
         token: None,
-        timeout: LivenessLimits::of(&context.plan).call,
+        timeout: LivenessCheckTimeouts::of(&context.plan).call,
     };
     let mut client = hash_client(context);
     if uses_jwt {

@@ -22,8 +22,8 @@ pub use credentials::password::PASSWORD_MARKER;
 
 use cluster::{SimulatedCluster, latency_range};
 use context::RunContext;
-use delay_windows::DelayWindowTracker;
-use expectations::{OutcomeCounts, longest_gap};
+use delay_windows::InjectedDelayTracker;
+use expectations::{CallOutcomeCounts, longest_gap};
 use gatehouse::planted::{Bug, plant};
 use gatehouse_clients::client::{self, SetupFailure};
 use gatehouse_clients::labels::StepLabels;
@@ -212,7 +212,7 @@ fn simulate(
     let (plan, recorder) = (Arc::clone(plan), recorder.clone());
     let simulation = move || {
         plant(bug);
-        let tracker = DelayWindowTracker::install(&plan, seed, recorder.clone());
+        let tracker = InjectedDelayTracker::install(&plan, seed, recorder.clone());
         // The send cannot fail, because the receiver outlives the thread.
         let _ = tracker_sender.send(tracker.clone());
         recorder.observe_messages();
@@ -250,7 +250,7 @@ async fn run_phases(
     plan: Arc<Plan>,
     seed: u64,
     recorder: HistoryRecorder,
-    tracker: DelayWindowTracker,
+    tracker: InjectedDelayTracker,
 ) -> SetupAndLivenessResults {
     let context = Arc::new(RunContext {
         cluster: SimulatedCluster::boot(&plan, seed, &recorder),
@@ -462,7 +462,7 @@ fn unmet_run_expectation(
             ..failure_verdict(VerdictKind::Stuck, PROGRESS, sentence)
         });
     }
-    let shortfall = OutcomeCounts::count(plan, history).shortfall(&plan.expect, marks)?;
+    let shortfall = CallOutcomeCounts::count(plan, history).shortfall(&plan.expect, marks)?;
     Some(failure_verdict(VerdictKind::Undecided, COVERAGE, shortfall))
 }
 

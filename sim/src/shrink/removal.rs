@@ -8,7 +8,7 @@ use std::ops::Range;
 /// One of the lists in a test plan, such as its faults or its clients. The minimiser makes a failing plan smaller by
 /// removing elements from these lists.
 #[derive(Clone, Copy)]
-pub(super) enum PlanSection {
+pub(super) enum RemovablePlanList {
     Faults,
     Windows,
     Clients,
@@ -18,24 +18,24 @@ pub(super) enum PlanSection {
 
 /// The lists in a plan from which the minimiser removes elements, in the order in which it tries them. A list comes
 /// earlier if removing one of its elements shortens the run more.
-pub(super) const SECTIONS: [PlanSection; 5] = [
-    PlanSection::Clients,
-    PlanSection::Faults,
-    PlanSection::Windows,
-    PlanSection::Steps,
-    PlanSection::Setup,
+pub(super) const SECTIONS: [RemovablePlanList; 5] = [
+    RemovablePlanList::Clients,
+    RemovablePlanList::Faults,
+    RemovablePlanList::Windows,
+    RemovablePlanList::Steps,
+    RemovablePlanList::Setup,
 ];
 
-impl PlanSection {
+impl RemovablePlanList {
     /// Returns the length of the list in `plan` that `self` selects. For `Steps`, this is the total number of steps of
     /// all clients.
     pub(super) fn len(self, plan: &Plan) -> usize {
         match self {
-            PlanSection::Faults => plan.faults.len(),
-            PlanSection::Windows => plan.windows.len(),
-            PlanSection::Clients => plan.clients.len(),
-            PlanSection::Steps => plan.clients.iter().map(|client| client.steps.len()).sum(),
-            PlanSection::Setup => plan.setup.len(),
+            RemovablePlanList::Faults => plan.faults.len(),
+            RemovablePlanList::Windows => plan.windows.len(),
+            RemovablePlanList::Clients => plan.clients.len(),
+            RemovablePlanList::Steps => plan.clients.iter().map(|client| client.steps.len()).sum(),
+            RemovablePlanList::Setup => plan.setup.len(),
         }
     }
 
@@ -51,11 +51,11 @@ impl PlanSection {
     fn without(self, plan: &Plan, removed: &Range<usize>) -> Plan {
         let mut plan = plan.clone();
         match self {
-            PlanSection::Faults => remove_range(&mut plan.faults, removed),
-            PlanSection::Windows => remove_range(&mut plan.windows, removed),
-            PlanSection::Clients => remove_range(&mut plan.clients, removed),
-            PlanSection::Setup => remove_range(&mut plan.setup, removed),
-            PlanSection::Steps => {
+            RemovablePlanList::Faults => remove_range(&mut plan.faults, removed),
+            RemovablePlanList::Windows => remove_range(&mut plan.windows, removed),
+            RemovablePlanList::Clients => remove_range(&mut plan.clients, removed),
+            RemovablePlanList::Setup => remove_range(&mut plan.setup, removed),
+            RemovablePlanList::Steps => {
                 let mut number = 0;
                 for client in &mut plan.clients {
                     client.steps.retain(|_| {

@@ -81,7 +81,7 @@ fn minimisation_removes_steps_and_faults_unrelated_to_the_failure() {
 }
 
 #[test]
-fn minimisation_returns_the_smallest_plan_so_far_when_time_runs_out() {
+fn minimiser_returns_its_best_plan_when_time_runs_out() {
     let plan: Plan = toml::from_str(PLAN).unwrap();
     let options = RunOptions {
         bug: Some(Bug::NestedTxnUncheckedA),
@@ -115,7 +115,7 @@ fn minimisation_returns_none_if_the_failure_is_not_reproducible() {
 /// twice, once with a put and once with a delete. Both violate the same property, and the minimiser must not switch
 /// from one to the other.
 #[test]
-fn minimisation_does_not_switch_to_a_different_violation_of_same_property() {
+fn minimiser_preserves_the_original_violation_when_a_plan_has_two() {
     let text = r#"
 version = 1
 name = "two-ways"

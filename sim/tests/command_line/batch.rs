@@ -47,7 +47,7 @@ fn assert_shards_cover_all_seeds(
 }
 
 #[test]
-fn slurm_array_script_splits_the_seeds_across_tasks() {
+fn slurm_batch_script_splits_the_fuzz_seeds_across_tasks() {
     let script = fs::read_to_string(format!("{FOLDER}/slurm.sh")).unwrap();
     assert_shards_cover_all_seeds("bash", &script, |shard| {
         vec![
@@ -58,7 +58,7 @@ fn slurm_array_script_splits_the_seeds_across_tasks() {
 }
 
 #[test]
-fn kubernetes_job_splits_the_seeds_across_pods() {
+fn kubernetes_job_template_splits_the_fuzz_seeds_across_pods() {
     let job = fs::read_to_string(format!("{FOLDER}/kubernetes.yaml")).unwrap();
     let script = job.split_once("- |\n").unwrap().1;
     let indent = " ".repeat(14);
@@ -78,7 +78,7 @@ fn kubernetes_job_splits_the_seeds_across_pods() {
 }
 
 #[test]
-fn nightly_workflow_has_one_matrix_job_per_shard() {
+fn nightly_ci_workflow_runs_one_job_per_shard_of_seeds() {
     let file = concat!(
         env!("CARGO_MANIFEST_DIR"),
         "/../.github/workflows/nightly.yml"

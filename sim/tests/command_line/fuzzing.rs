@@ -4,7 +4,7 @@ use super::{SINGLE, assert_rejected, command, json_lines, simulate, stderr, stdo
 use std::path::Path;
 
 #[test]
-fn generated_plan_has_same_trace_hash_when_sharded_replayed_or_rerun() {
+fn fuzz_seed_gives_the_same_trace_hash_in_every_command() {
     let report = tempfile::tempdir().unwrap();
     let fuzz = "fuzz --seeds 1..3 --profile disk --format json";
     let fuzz: Vec<&str> = fuzz.split(' ').collect();
@@ -27,7 +27,7 @@ fn generated_plan_has_same_trace_hash_when_sharded_replayed_or_rerun() {
 }
 
 #[test]
-fn failing_generated_plan_is_saved_and_replays_without_a_seed_argument() {
+fn saved_plan_of_a_failing_fuzz_run_replays_without_a_seed_argument() {
     let report = tempfile::tempdir().unwrap();
     let bug = ["--bug", "stale-member-check/a", "--format", "json"];
     let fuzz = [&["fuzz", "--seeds", "1..40", "--profile", "auth"], &bug[..]].concat();
@@ -58,7 +58,7 @@ const V2_ANOMALIES: [&str; 7] = [
 ];
 
 #[test]
-fn fuzzing_finds_all_known_v2_api_anomalies_if_auth_is_checked_locally() {
+fn fuzzing_finds_all_known_auth_anomalies_of_etcd_v2_api() {
     let report = tempfile::tempdir().unwrap();
     let mut missing = V2_ANOMALIES.to_vec();
     for first in (1..500).step_by(20) {
@@ -77,7 +77,7 @@ fn fuzzing_finds_all_known_v2_api_anomalies_if_auth_is_checked_locally() {
 }
 
 #[test]
-fn invalid_arguments_for_generated_plans_exit_2() {
+fn commands_exit_2_on_invalid_fuzzing_arguments() {
     let report = tempfile::tempdir().unwrap();
     let rows: [(&[&str], &str); 7] = [
         (
@@ -171,7 +171,7 @@ fn fuzz_resumes_from_a_truncated_results_file() {
 }
 
 #[test]
-fn second_fuzz_process_on_a_locked_results_file_exits_2() {
+fn fuzz_command_exits_2_if_another_process_locked_its_results_file() {
     let report = tempfile::tempdir().unwrap();
     let results = report.path().join("fuzz-default.runs.jsonl");
     let first = std::fs::File::create(&results).unwrap();

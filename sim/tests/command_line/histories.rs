@@ -48,7 +48,7 @@ fn check_command_infers_the_data_model_or_takes_it_from_the_model_flag() {
 }
 
 #[test]
-fn check_command_takes_many_paths_and_exits_with_the_worst_result() {
+fn check_command_exits_with_the_worst_result_of_several_histories() {
     let report = tempfile::tempdir().unwrap();
     simulate(report.path(), &["run", SINGLE, "--seed", "1"]);
     let report_dir = report.path().to_str().unwrap();
@@ -101,7 +101,7 @@ fn check_command_reads_a_history_from_a_pipe() {
 }
 
 #[test]
-fn check_command_tells_stuck_completed_and_old_format_histories_apart() {
+fn check_command_reports_whether_the_recorded_run_finished() {
     let report = tempfile::tempdir().unwrap();
     let text = std::fs::read_to_string(format!("../{SINGLE}")).unwrap();
     let unknown_end_note = "whether the cluster recovered after the faults";
@@ -201,7 +201,7 @@ fn report_command_summarises_a_directory_and_writes_a_page_per_history() {
 }
 
 #[test]
-fn scenario_name_resolves_even_if_a_directory_has_the_same_name() {
+fn run_command_prefers_a_scenario_to_a_directory_of_the_same_name() {
     let report = tempfile::tempdir().unwrap();
     let here = tempfile::tempdir().unwrap();
     let scenarios = here.path().join("scenarios");

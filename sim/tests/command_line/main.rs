@@ -101,7 +101,7 @@ fn run_command_prints_one_json_line_per_run_and_saves_the_first_history() {
 }
 
 #[test]
-fn detected_planted_bug_reports_a_violation_and_exits_0() {
+fn run_command_exits_0_if_the_planted_bug_is_detected() {
     let report = tempfile::tempdir().unwrap();
     let bug = "authn-changepw-toctou/a";
     let output = simulate(
@@ -130,7 +130,7 @@ fn detected_planted_bug_reports_a_violation_and_exits_0() {
 }
 
 #[test]
-fn undetected_planted_bug_exits_1() {
+fn run_command_exits_1_if_the_planted_bug_is_not_detected() {
     let report = tempfile::tempdir().unwrap();
     let output = simulate(
         report.path(),
@@ -181,7 +181,7 @@ fn bugs_command_prints_one_line_per_bug_variant() {
 }
 
 #[test]
-fn replay_reproduces_the_trace_hash_and_logs_to_stderr_if_verbose() {
+fn replay_command_reproduces_the_trace_hash_of_a_run() {
     let report = tempfile::tempdir().unwrap();
     let run = simulate(
         report.path(),
@@ -284,7 +284,7 @@ fn run_accepts_a_scenario_name_instead_of_a_path() {
 }
 
 #[test]
-fn scenarios_are_listed_and_exported_without_overwriting_modified_files() {
+fn scenarios_command_exports_without_overwriting_modified_files() {
     let report = tempfile::tempdir().unwrap();
     let listed = simulate(report.path(), &["scenarios", "--format", "json"]);
     let names = json_lines(&listed);
@@ -320,7 +320,7 @@ fn assert_rejected(report: &Path, arguments: &[&str], reason: &str) {
 }
 
 #[test]
-fn history_naming_an_unknown_planted_bug_exits_2() {
+fn command_exits_2_if_a_history_names_an_unknown_planted_bug() {
     let report = tempfile::tempdir().unwrap();
     let run = simulate(
         report.path(),
@@ -459,7 +459,7 @@ fn help_of_the_bugs_command_lists_the_planted_bugs() {
 }
 
 #[test]
-fn special_files_and_directories_are_rejected_without_blocking() {
+fn commands_reject_a_path_that_is_not_a_regular_file() {
     use std::io::Write as _;
     let report = tempfile::tempdir().unwrap();
     let fifo = report.path().join("fifo");
@@ -509,7 +509,7 @@ const COMMANDS_WITH_OUTPUT: [&[&str]; 7] = [
 ];
 
 #[test]
-fn closed_or_full_stdout_exits_2() {
+fn commands_exit_2_if_stdout_is_closed_or_full() {
     let report = tempfile::tempdir().unwrap();
     simulate(report.path(), &["run", SINGLE, "--seed", "1"]);
     let history = report.path().join("single-member-1.jsonl");

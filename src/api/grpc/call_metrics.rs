@@ -1,7 +1,7 @@
 //! Metrics for gRPC calls. A call is tracked from the arrival of its request to its final status code.
 
 use crate::api::service::Api;
-use crate::metrics::{RpcMethod, RpcMetricsGuard};
+use crate::metrics::{GrpcMethodId, RpcMetricsGuard};
 use crate::platform::grpc_timeout;
 use futures_util::stream::Stream;
 use std::pin::Pin;
@@ -14,7 +14,7 @@ pub(super) type ResponseStream<R> = Pin<Box<dyn Stream<Item = Result<R, Status>>
 /// Records the start of a call in the metrics.
 pub(super) fn record_start<M>(
     api: &Api,
-    method: RpcMethod,
+    method: GrpcMethodId,
     request: &Request<M>,
 ) -> RpcMetricsGuard {
     let limit = grpc_timeout(request.metadata().as_ref());
@@ -38,7 +38,7 @@ pub(super) fn record_stream_end<R: 'static>(
 ) -> Result<Response<ResponseStream<R>>, Status> {
     match opened {
         Ok(responses) => Ok(responses.map(|responses| -> ResponseStream<R> {
-            Box::pin(MeteredStream {
+            Box::pin(MetricsRecordingStream {
                 responses,
                 handling,
             })
@@ -54,12 +54,12 @@ fn status_code(status: Option<&Status>) -> i32 {
     status.map_or(0, |status| status.code().into())
 }
 
-struct MeteredStream<R> {
+struct MetricsRecordingStream<R> {
     responses: ResponseStream<R>,
     handling: RpcMetricsGuard,
 }
 
-impl<R> Stream for MeteredStream<R> {
+impl<R> Stream for MetricsRecordingStream<R> {
     type Item = Result<R, Status>;
 
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {

@@ -5,7 +5,7 @@ use super::call_metrics::{ResponseStream, record_end, record_start, record_strea
 use super::interruptible::interruptible_stream;
 use super::status::unknown_service;
 use crate::api::service::Api;
-use crate::metrics::RpcMethod;
+use crate::metrics::GrpcMethodId;
 use futures_util::future::ready;
 use futures_util::stream::{self, StreamExt as _, once, unfold};
 use std::sync::Arc;
@@ -17,8 +17,8 @@ use tonic_health::pb::{HealthCheckRequest, HealthCheckResponse};
 /// Service name with which a health request asks about the server as a whole. As in etcd, no other name is known.
 const WHOLE_SERVER: &str = "";
 
-const CHECK: RpcMethod = RpcMethod::of(SERVICE_NAME, "Check");
-const WATCH: RpcMethod = RpcMethod::of(SERVICE_NAME, "Watch");
+const CHECK: GrpcMethodId = GrpcMethodId::of(SERVICE_NAME, "Check");
+const WATCH: GrpcMethodId = GrpcMethodId::of(SERVICE_NAME, "Watch");
 
 pub(super) struct HealthService(pub(super) Arc<Api>);
 

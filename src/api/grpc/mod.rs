@@ -12,8 +12,8 @@ use super::service::Api;
 use super::service::call::{CallContext, CallFailure, CallMetadata};
 use super::service::error::ApiError;
 use super::service::keep_alive::keep_alive_responses;
-use super::service::watch::{CancelReason, WatchReply, WatchSession};
-use crate::metrics::RpcMethod;
+use super::service::watch::{WatchCancelReason, WatchResponseWithCancelReason, WatchStreamHandler};
+use crate::metrics::GrpcMethodId;
 use crate::pb::{etcdserverpb as pb, v3electionpb, v3lockpb};
 use crate::platform::{CommonName, deadline};
 use crate::state::AuthRequirement;
@@ -106,11 +106,11 @@ async fn open_stream(
     }
 }
 
-/// Returns the `RpcMethod` for an RPC, given the names of the service and the RPC. The metrics use this value to count
+/// Returns the `GrpcMethodId` for an RPC, given the names of the service and the RPC. The metrics use this value to count
 /// the RPC's calls. The lookup happens at compile time.
 macro_rules! method {
     ($pb:ident::$server:ident, $rpc:literal) => {
-        const { RpcMethod::of($pb::$server::SERVICE_NAME, $rpc) }
+        const { GrpcMethodId::of($pb::$server::SERVICE_NAME, $rpc) }
     };
 }
 
@@ -203,7 +203,7 @@ impl pb::watch_server::Watch for WatchService {
                 }
             });
             let begin = move |api: &Api| api.begin("Watch", presented.clone());
-            let session = WatchSession::new(Arc::clone(&self.0), Box::pin(messages), begin);
+            let session = WatchStreamHandler::new(Arc::clone(&self.0), Box::pin(messages), begin);
             let answers = try_unfold(session, |mut session| async move {
                 let answer = session.next().await.map_err(failure_to_status)?;
                 Ok(answer.map(|answer| (to_watch_response(answer), session)))
@@ -216,12 +216,12 @@ impl pb::watch_server::Watch for WatchService {
 }
 
 /// Converts a watch response to its wire form. The cancel reason is formatted the way Go prints a gRPC status.
-fn to_watch_response(answer: WatchReply) -> pb::WatchResponse {
+fn to_watch_response(answer: WatchResponseWithCancelReason) -> pb::WatchResponse {
     let mut message = answer.message;
     message.cancel_reason = match answer.reason {
         None => String::new(),
-        Some(CancelReason::Text(text)) => text.to_owned(),
-        Some(CancelReason::Error(failure)) => {
+        Some(WatchCancelReason::Text(text)) => text.to_owned(),
+        Some(WatchCancelReason::Error(failure)) => {
             let status = failure_to_status(*failure);
             format!(
                 "rpc error: code = {:?} desc = {}",

@@ -5,7 +5,7 @@
 //! plain error text.
 
 use crate::api::service::error::{ApiError, LockOrElectionError, RequestError};
-use crate::credential::passwords::PasswordError;
+use crate::credential::passwords::PasswordHashingError;
 use crate::node::{NodeError, ProposalRejection};
 use crate::state::ApplyError;
 use http::StatusCode;
@@ -58,7 +58,7 @@ fn code_and_text(error: &ApiError) -> Option<GrpcCodeAndText> {
         ApiError::Refused(error) => Some(map_apply_error(error)),
         ApiError::Queue(error) => Some(map_lock_or_election_error(*error)),
         ApiError::Node(error) => Some(map_node_error(error)),
-        ApiError::Password(PasswordError::TooLong) => {
+        ApiError::Password(PasswordHashingError::TooLong) => {
             Some((Code::Unknown, "bcrypt: password length exceeds 72 bytes"))
         }
         ApiError::WatchInterrupted => Some((
@@ -73,12 +73,12 @@ fn code_and_text(error: &ApiError) -> Option<GrpcCodeAndText> {
             Code::Unknown,
             "auth: token signing attempted with verify-only key",
         )),
-        ApiError::Password(PasswordError::TooManyRequests) => Some(TOO_MANY_REQUESTS),
+        ApiError::Password(PasswordHashingError::TooManyRequests) => Some(TOO_MANY_REQUESTS),
         // etcd's clients retry on this error. It is also accurate: the login was not decided in the time available.
-        ApiError::LoginContended | ApiError::Password(PasswordError::Timeout) => {
+        ApiError::LoginContended | ApiError::Password(PasswordHashingError::Timeout) => {
             Some((Code::Unavailable, "etcdserver: request timed out"))
         }
-        ApiError::Password(PasswordError::Worker(_)) | ApiError::Value(_) => None,
+        ApiError::Password(PasswordHashingError::Worker(_)) | ApiError::Value(_) => None,
     }
 }
 
@@ -341,7 +341,7 @@ VerifyOnly → 2 auth: token signing attempted with verify-only key
         use ApplyError as A;
         use LockOrElectionError as Q;
         use NodeError as N;
-        use PasswordError as P;
+        use PasswordHashingError as P;
         use RequestError as R;
         let requests = [
             R::EmptyKey,
@@ -432,7 +432,7 @@ VerifyOnly → 2 auth: token signing attempted with verify-only key
                 cause: "torn page".to_owned(),
             }
             .into(),
-            PasswordError::Worker("no entropy".to_owned()).into(),
+            PasswordHashingError::Worker("no entropy".to_owned()).into(),
         ];
         for error in faults {
             let status = status(&error, "r1");

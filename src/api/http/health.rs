@@ -3,7 +3,7 @@
 use super::response::{json, not_found_response, plain};
 use crate::api::service::Api;
 use crate::api::service::health::{HealthCheck, HealthProbe};
-use crate::api::service::startup::STARTING;
+use crate::api::service::startup::STILL_STARTING_REASON;
 use crate::state::Alarm;
 use axum::Router;
 use axum::extract::{Path, RawQuery, State};
@@ -63,7 +63,7 @@ async fn check_health(api: &Api, query: &QueryString) -> Result<(), String> {
         return Err("RAFT NO LEADER".to_owned());
     }
     if !has_caught_up {
-        return Err(format!("RANGE ERROR:{STARTING}"));
+        return Err(format!("RANGE ERROR:{STILL_STARTING_REASON}"));
     }
     let read = match serializable {
         true => HealthCheck::SerializableRead,

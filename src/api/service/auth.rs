@@ -6,7 +6,7 @@ use super::Api;
 use super::call::CallContext;
 use super::error::ApiError;
 use super::identity::ResolvedCaller;
-use crate::credential::login::{LoginAttempt, LoginSuccess};
+use crate::credential::login::{PendingLogin, SuccessfulLogin};
 use crate::credential::passwords::PlainPassword;
 use crate::pb::etcdserverpb as pb;
 use crate::state::{
@@ -178,17 +178,17 @@ impl Api {
         // Any token in the metadata is ignored, because a client that logs in has no token or a stale one.
         let user = UserName(message.name);
         call.set_user(&user);
-        let attempt = LoginAttempt {
+        let attempt = PendingLogin {
             node: &self.node,
             passwords: &self.passwords,
             jwt: self.jwt.as_ref(),
             clock: &self.clock,
             user: &user,
             password: PlainPassword::new(message.password),
-            call: call.id(),
+            client_request_id: call.id(),
             deadline: call.deadline(),
         };
-        let LoginSuccess { token, outcome } = attempt.run().await?;
+        let SuccessfulLogin { token, outcome } = attempt.run().await?;
         Ok(pb::AuthenticateResponse {
             header: Some(self.header(outcome.revision, outcome.term)),
             token,

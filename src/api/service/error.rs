@@ -2,7 +2,7 @@
 //! client sees.
 
 use crate::credential::login::LoginError;
-use crate::credential::passwords::PasswordError;
+use crate::credential::passwords::PasswordHashingError;
 use crate::node::NodeError;
 use crate::state::{ApplyError, ReadError, ValueError};
 use crate::wire::request::MalformedRequest;
@@ -98,7 +98,7 @@ pub(crate) enum ApiError {
     Node(#[from] NodeError),
     /// Hashing or verifying a password failed.
     #[error(transparent)]
-    Password(#[from] PasswordError),
+    Password(#[from] PasswordHashingError),
     /// This member is a learner, and learners do not serve this RPC.
     #[error("rpc not supported for learner")]
     Learner,
@@ -124,7 +124,7 @@ impl ApiError {
     pub(in crate::api) fn is_internal(&self) -> bool {
         matches!(
             self,
-            ApiError::Password(PasswordError::Worker(_)) | ApiError::Value(_)
+            ApiError::Password(PasswordHashingError::Worker(_)) | ApiError::Value(_)
         )
     }
 }
@@ -144,7 +144,7 @@ impl From<LoginError> for ApiError {
             LoginError::Refused(refused) => ApiError::Refused(refused),
             LoginError::Node(error) => ApiError::Node(error),
             LoginError::Password(error) => ApiError::Password(error),
-            LoginError::Contended => ApiError::LoginContended,
+            LoginError::PasswordKeptChanging => ApiError::LoginContended,
             LoginError::VerifyOnly => ApiError::VerifyOnly,
         }
     }

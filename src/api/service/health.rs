@@ -1,7 +1,7 @@
 //! Health checks. They need no credentials, so they reveal only the member's health and never read a stored value.
 
 use super::Api;
-use super::startup::STARTING;
+use super::startup::STILL_STARTING_REASON;
 use crate::metrics::HealthCheckResults;
 use crate::node::ReadView;
 use crate::pb::etcdserverpb as pb;
@@ -113,7 +113,7 @@ impl Api {
             && check != HealthCheck::LinearizableRead
             && !self.has_caught_up()
         {
-            Err(STARTING.to_owned())
+            Err(STILL_STARTING_REASON.to_owned())
         } else {
             self.check(check).await
         };

@@ -5,7 +5,7 @@ use super::Api;
 use super::call::CallContext;
 use super::error::ApiError;
 use super::identity::ResolvedCaller;
-use super::planted_bugs::ReadRequest;
+use super::planted_bugs::RangeOrReadOnlyTxn;
 use super::validate;
 use crate::pb::etcdserverpb as pb;
 use crate::state::{ApplyResponse as Applied, Op};
@@ -22,7 +22,7 @@ impl Api {
         validate::range(&message)?;
         let serializable = message.serializable;
         let range = request::range_from_pb(message)?;
-        let read_request = ReadRequest::Range(&range);
+        let read_request = RangeOrReadOnlyTxn::Range(&range);
         let ResolvedCaller { caller, view } =
             self.resolve_read(call, serializable, read_request).await?;
         view.state.check_not_corrupt()?;
@@ -73,7 +73,7 @@ impl Api {
         validate::txn(&message, self.node.config().max_txn_ops)?;
         if let Some(serializable) = read_only_serializability(&message) {
             let txn = request::txn_from_pb(message)?;
-            let read_request = ReadRequest::Txn(&txn);
+            let read_request = RangeOrReadOnlyTxn::Txn(&txn);
             let ResolvedCaller { caller, view } =
                 self.resolve_read(call, serializable, read_request).await?;
             view.state.check_not_corrupt()?;
@@ -117,7 +117,7 @@ impl Api {
         &self,
         call: &CallContext,
         serializable: bool,
-        read_request: ReadRequest<'_>,
+        read_request: RangeOrReadOnlyTxn<'_>,
     ) -> Result<ResolvedCaller, ApiError> {
         if serializable {
             let resolved = self.resolve(call, self.node.view()).await?;

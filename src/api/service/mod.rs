@@ -34,7 +34,7 @@ use crate::state::{ApplyError, ApplyResponse, Caller, Command, Op};
 use crate::window::{self, DelayWindow};
 use call::{CallContext, CallFailure, CallMetadata};
 use error::ApiError;
-use planted_identity_slot::PlantedSharedCaller;
+use planted_identity_slot::PlantedBugSharedIdentity;
 use std::sync::Arc;
 use tokio::sync::Semaphore;
 
@@ -103,7 +103,7 @@ pub(super) struct Api {
     closing: WatchedValue<bool>,
     /// One caller identity that all calls share. Only the planted bugs `shared-identity-slot` use it, to make a call
     /// run as the wrong user.
-    planted_identity_slot: PlantedSharedCaller,
+    planted_identity_slot: PlantedBugSharedIdentity,
 }
 
 impl Api {
@@ -131,7 +131,7 @@ impl Api {
             traffic: monitoring.traffic,
             not_serving_during_defrag: monitoring.not_serving_during_defrag,
             closing: monitoring.closing,
-            planted_identity_slot: PlantedSharedCaller::default(),
+            planted_identity_slot: PlantedBugSharedIdentity::default(),
         }
     }
 

@@ -29,18 +29,18 @@ const PLANTED_PRECHECKED_CALLER: Caller = Caller::INTERNAL;
 /// A read-only request: a range request or a read-only transaction. It is passed to the hooks for planted bugs, some of
 /// which check the request's permission too early.
 #[derive(Clone, Copy)]
-pub(in crate::api) enum ReadRequest<'m> {
+pub(in crate::api) enum RangeOrReadOnlyTxn<'m> {
     /// A range request.
     Range(&'m Range),
     /// A read-only transaction.
     Txn(&'m Txn),
 }
 
-impl ReadRequest<'_> {
+impl RangeOrReadOnlyTxn<'_> {
     fn planted_check_permission(self, state: &State, caller: &Caller) -> Result<(), ApplyError> {
         match self {
-            ReadRequest::Range(range) => state.permit_range(caller, range),
-            ReadRequest::Txn(txn) => state.permit_txn(caller, txn),
+            RangeOrReadOnlyTxn::Range(range) => state.permit_range(caller, range),
+            RangeOrReadOnlyTxn::Txn(txn) => state.permit_txn(caller, txn),
         }
     }
 
@@ -49,8 +49,8 @@ impl ReadRequest<'_> {
     /// a later version.
     fn planted_no_recheck_bug(self) -> Bug {
         match self {
-            ReadRequest::Range(_) => Bug::SerializableNoRecheckA,
-            ReadRequest::Txn(_) => Bug::SerializableNoRecheckB,
+            RangeOrReadOnlyTxn::Range(_) => Bug::SerializableNoRecheckA,
+            RangeOrReadOnlyTxn::Txn(_) => Bug::SerializableNoRecheckB,
         }
     }
 }
@@ -109,7 +109,7 @@ impl Api {
     pub(in crate::api) async fn planted_check_read_before_read_index(
         &self,
         call: &CallContext,
-        request: ReadRequest<'_>,
+        request: RangeOrReadOnlyTxn<'_>,
     ) -> Result<Option<ResolvedCaller>, ApiError> {
         if self.planted_assumes_auth_disabled() {
             let view = self.node.barrier(call.deadline()).await?;
@@ -144,7 +144,7 @@ impl Api {
         &self,
         call: &CallContext,
         resolved: ResolvedCaller,
-        request: ReadRequest<'_>,
+        request: RangeOrReadOnlyTxn<'_>,
     ) -> Result<ResolvedCaller, ApiError> {
         let is_prechecked = planted(request.planted_no_recheck_bug());
         if is_prechecked

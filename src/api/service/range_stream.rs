@@ -6,7 +6,7 @@ use super::Api;
 use super::call::CallContext;
 use super::error::ApiError;
 use super::identity::ResolvedCaller;
-use super::planted_bugs::ReadRequest;
+use super::planted_bugs::RangeOrReadOnlyTxn;
 use super::validate;
 use crate::node::ReadView;
 use crate::pb::etcdserverpb as pb;
@@ -20,7 +20,7 @@ use std::sync::Arc;
 const CHUNK_BYTES_SOFT_MAX: usize = 1 << 20;
 
 /// Iterator over the remaining chunks of a `RangeStream` response.
-pub(in crate::api) struct RangeChunks {
+pub(in crate::api) struct RangeResponseChunks {
     view: Arc<ReadView>,
     /// Revision at which the values are read, or 0 for the latest.
     revision: i64,
@@ -38,11 +38,11 @@ impl Api {
         &self,
         call: &CallContext,
         message: pb::RangeRequest,
-    ) -> Result<RangeChunks, ApiError> {
+    ) -> Result<RangeResponseChunks, ApiError> {
         validate::range_stream(&message)?;
         let serializable = message.serializable;
         let range = request::range_from_pb(message)?;
-        let read_request = ReadRequest::Range(&range);
+        let read_request = RangeOrReadOnlyTxn::Range(&range);
         let ResolvedCaller { caller, view } =
             self.resolve_read(call, serializable, read_request).await?;
         view.state.check_not_corrupt()?;
@@ -59,7 +59,7 @@ impl Api {
             more,
             count,
         };
-        Ok(RangeChunks {
+        Ok(RangeResponseChunks {
             last_chunk: Some(response::range_response(self.view_header(&view), end)),
             view,
             revision,
@@ -69,7 +69,7 @@ impl Api {
     }
 }
 
-impl RangeChunks {
+impl RangeResponseChunks {
     fn next_chunk(&mut self) -> Result<Option<pb::RangeResponse>, ApiError> {
         let (mut kvs, mut bytes) = (Vec::new(), 0);
         while bytes < CHUNK_BYTES_SOFT_MAX
@@ -109,7 +109,7 @@ impl RangeChunks {
     }
 }
 
-impl Iterator for RangeChunks {
+impl Iterator for RangeResponseChunks {
     type Item = Result<pb::RangeResponse, ApiError>;
 
     fn next(&mut self) -> Option<Self::Item> {

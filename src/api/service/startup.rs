@@ -5,7 +5,7 @@ use crate::node::NodeError;
 use tokio::time::{Instant, sleep};
 
 /// Error text that the health checks report while a member that has just started is still catching up with the cluster.
-pub(in crate::api) const STARTING: &str =
+pub(in crate::api) const STILL_STARTING_REASON: &str =
     "the member is starting and has not caught up with the cluster yet";
 
 impl Api {

@@ -124,9 +124,9 @@ fn txn_op(op: &pb::RequestOp, ops_max: usize, nesting_max: usize) -> Result<(), 
 
 /// The keys that one branch of a transaction may put or delete.
 #[derive(Default)]
-struct BranchWriteSet {
+struct TxnBranchWriteSet {
     puts: BTreeSet<Bytes>,
-    deletes: DeletedRanges,
+    deletes: DeletedKeyRanges,
 }
 
 /// Collects the keys that `ops`, one branch of a transaction, writes. Fails if the branch puts the same key twice, or
@@ -136,8 +136,8 @@ struct BranchWriteSet {
 ///
 /// A delete inside a nested transaction is treated as in etcd. It conflicts with a put that is directly in `ops`, and
 /// with a put in a later nested transaction. It does not conflict with a put in an earlier nested transaction.
-fn branch_write_set(ops: &[pb::RequestOp]) -> Result<BranchWriteSet, RequestError> {
-    let mut write_set = BranchWriteSet::default();
+fn branch_write_set(ops: &[pb::RequestOp]) -> Result<TxnBranchWriteSet, RequestError> {
+    let mut write_set = TxnBranchWriteSet::default();
     for op in ops {
         if let Some(Request::RequestDeleteRange(request)) = &op.request {
             write_set.deletes.add(&request.key, &request.range_end);
@@ -165,7 +165,7 @@ fn branch_write_set(ops: &[pb::RequestOp]) -> Result<BranchWriteSet, RequestErro
     Ok(write_set)
 }
 
-impl BranchWriteSet {
+impl TxnBranchWriteSet {
     /// Adds a put of `key` to this set of writes. Fails if the set already contains a put or a delete of `key`.
     ///
     /// There is one exception. If the put is in one branch of a nested transaction, `excluded` holds the keys that the
@@ -183,9 +183,9 @@ impl BranchWriteSet {
 /// The set of keys that a transaction deletes, stored as key ranges that do not overlap. Each map entry leads from the
 /// first key of a range to the exclusive end of that range.
 #[derive(Default)]
-struct DeletedRanges(BTreeMap<Bytes, Bytes>);
+struct DeletedKeyRanges(BTreeMap<Bytes, Bytes>);
 
-impl DeletedRanges {
+impl DeletedKeyRanges {
     /// Adds the key range that a delete operation covers. `key` and `range_end` are the fields of the delete request.
     ///
     /// In etcd's API, a `range_end` of one zero byte normally means "all keys from `key` on". This check instead treats
@@ -200,7 +200,7 @@ impl DeletedRanges {
         self.insert(key.clone(), end);
     }
 
-    fn add_all(&mut self, other: &DeletedRanges) {
+    fn add_all(&mut self, other: &DeletedKeyRanges) {
         for (start, end) in &other.0 {
             self.insert(start.clone(), end.clone());
         }
@@ -327,7 +327,7 @@ mod tests {
     }
 
     #[test]
-    fn nested_txn_writes_conflict_with_the_enclosing_branch() {
+    fn nested_txn_cannot_write_a_key_that_its_parent_branch_writes() {
         let duplicate = Err(RequestError::DuplicateKey);
         check(
             vec![put_op("a"), nested(vec![put_op("a")], vec![])],
@@ -372,7 +372,7 @@ mod tests {
     }
 
     #[test]
-    fn success_and_failure_branches_may_write_the_same_key() {
+    fn success_and_failure_branches_of_a_txn_may_write_the_same_key() {
         let request = pb::TxnRequest {
             success: vec![put_op("a")],
             failure: vec![put_op("a")],
@@ -410,7 +410,7 @@ mod tests {
     }
 
     #[test]
-    fn most_deeply_nested_valid_txn_can_be_decoded_from_a_log_entry() {
+    fn txn_at_maximum_nesting_depth_can_be_decoded_from_the_raft_log() {
         let deep = |levels: usize| {
             let inner = pb::TxnRequest {
                 success: vec![put_op("a")],
@@ -439,7 +439,7 @@ mod tests {
     }
 
     #[test]
-    fn invalid_put_delete_and_range_requests_are_rejected() {
+    fn kv_requests_with_invalid_fields_are_rejected() {
         let ok = pb::PutRequest {
             key: "k".into(),
             ..Default::default()
@@ -478,7 +478,7 @@ mod tests {
     }
 
     #[test]
-    fn txn_with_invalid_operation_or_comparison_is_rejected() {
+    fn txn_is_rejected_if_any_operation_or_comparison_is_invalid() {
         check(vec![put_op("")], Err(RequestError::EmptyKey));
         check(
             vec![pb::RequestOp { request: None }],

@@ -23,7 +23,7 @@ pub(super) async fn http_get(at: usize, target: &str) -> (u16, String) {
 }
 
 #[test]
-fn isolated_member_is_live_but_not_ready() {
+fn isolated_member_passes_liveness_check_but_fails_readiness_check() {
     simulate(1, None, |cluster| async move {
         cluster.enable_auth().await;
         let healthy = r#"{"health":"true","reason":""}"#;

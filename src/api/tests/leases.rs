@@ -49,7 +49,7 @@ impl TestClient {
 }
 
 #[test]
-fn lease_lives_while_renewed_and_expires_afterwards() {
+fn lease_expires_only_after_renewals_stop() {
     simulate(1, None, |cluster: TestCluster| async move {
         cluster.enable_auth().await;
         // Create one logged-in client per member, so that the test uses every member.

@@ -13,7 +13,7 @@ const AUTH_FAILED: (i32, &str) = (
 
 /// Outcome of a login that uses the old password while that password is being changed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum LoginRaceOutcome {
+enum LoginDuringPasswordChangeOutcome {
     /// The login failed and no token was issued.
     Rejected,
     /// The login returned a token, but the token was no longer valid after the password change had been acknowledged.
@@ -25,7 +25,7 @@ enum LoginRaceOutcome {
 
 /// Changes a user's password while a login with the old password is in progress, and returns the outcome of the login.
 /// `seed` determines when the login starts.
-fn run_login_race(seed: u64, bug: Option<Bug>) -> LoginRaceOutcome {
+fn run_login_race(seed: u64, bug: Option<Bug>) -> LoginDuringPasswordChangeOutcome {
     simulate(seed, bug, move |cluster| async move {
         let root = cluster.enable_auth().await;
         let login = tokio::spawn({
@@ -40,7 +40,7 @@ fn run_login_race(seed: u64, bug: Option<Bug>) -> LoginRaceOutcome {
         sleep(Duration::from_millis(60)).await;
         root.change_password("alice", "newpw").await.unwrap();
         let Ok(token) = login.await.unwrap() else {
-            return LoginRaceOutcome::Rejected;
+            return LoginDuringPasswordChangeOutcome::Rejected;
         };
         let used = cluster
             .client(2)
@@ -48,17 +48,17 @@ fn run_login_race(seed: u64, bug: Option<Bug>) -> LoginRaceOutcome {
             .get("foo", false)
             .await;
         match error_code_and_text(&used) {
-            None => LoginRaceOutcome::Survived,
+            None => LoginDuringPasswordChangeOutcome::Survived,
             Some(error) => {
                 assert_eq!(error, (16, "etcdserver: invalid auth token"));
-                LoginRaceOutcome::IssuedAndRevoked
+                LoginDuringPasswordChangeOutcome::IssuedAndRevoked
             }
         }
     })
 }
 
-fn distinct_race_outcomes(bug: Option<Bug>) -> Vec<LoginRaceOutcome> {
-    let mut outcomes: Vec<LoginRaceOutcome> =
+fn distinct_race_outcomes(bug: Option<Bug>) -> Vec<LoginDuringPasswordChangeOutcome> {
+    let mut outcomes: Vec<LoginDuringPasswordChangeOutcome> =
         (0..24).map(|seed| run_login_race(seed, bug)).collect();
     outcomes.sort_unstable();
     outcomes.dedup();
@@ -66,29 +66,29 @@ fn distinct_race_outcomes(bug: Option<Bug>) -> Vec<LoginRaceOutcome> {
 }
 
 #[test]
-fn token_for_old_password_never_survives_password_change() {
+fn password_change_invalidates_tokens_from_concurrent_logins() {
     assert_eq!(
         distinct_race_outcomes(None),
         [
-            LoginRaceOutcome::Rejected,
-            LoginRaceOutcome::IssuedAndRevoked
+            LoginDuringPasswordChangeOutcome::Rejected,
+            LoginDuringPasswordChangeOutcome::IssuedAndRevoked
         ]
     );
 }
 
 #[test]
-fn planted_bug_reading_password_version_late_lets_old_login_survive() {
+fn token_survives_password_change_when_planted_bug_reads_version_late() {
     assert!(
         distinct_race_outcomes(Some(Bug::AuthnChangepwToctouC))
-            .contains(&LoginRaceOutcome::Survived)
+            .contains(&LoginDuringPasswordChangeOutcome::Survived)
     );
 }
 
 #[test]
-fn planted_bug_skipping_password_version_check_lets_old_login_survive() {
+fn token_survives_password_change_when_planted_bug_skips_version_check() {
     assert!(
         distinct_race_outcomes(Some(Bug::AuthnChangepwToctouA))
-            .contains(&LoginRaceOutcome::Survived)
+            .contains(&LoginDuringPasswordChangeOutcome::Survived)
     );
 }
 
@@ -108,7 +108,7 @@ fn login_retries_when_password_changes_during_verification() {
 }
 
 #[test]
-fn login_with_wrong_password_or_unknown_user_takes_a_full_bcrypt_check() {
+fn failed_login_takes_at_least_as_long_as_a_bcrypt_check() {
     simulate(1, None, |cluster| async move {
         cluster.enable_auth().await;
         let client = cluster.client(1);
@@ -172,7 +172,7 @@ fn lagging_member_accepts_login_with_newly_changed_password() {
 }
 
 #[test]
-fn planted_bug_skipping_read_index_makes_login_reject_new_password() {
+fn login_rejects_new_password_when_planted_bug_skips_read_index() {
     let login = login_on_lagging_member(Some(Bug::AuthnChangepwToctouB));
     assert_eq!(error_code_and_text(&login), Some(AUTH_FAILED));
 }

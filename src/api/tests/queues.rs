@@ -106,7 +106,7 @@ async fn log_in_root(cluster: &TestCluster) -> TestClient {
 }
 
 #[test]
-fn lock_call_keeps_waiting_beyond_token_ttl_and_server_granted_lease_ttl() {
+fn waiting_lock_call_outlives_the_ttls_of_its_token_and_lease() {
     simulate_with(TOKEN_TTL, 1, None, |cluster: TestCluster| async move {
         let (admin, bob) = set_up_users(&cluster).await;
         grant(&admin, 7).await;
@@ -126,7 +126,7 @@ fn lock_call_keeps_waiting_beyond_token_ttl_and_server_granted_lease_ttl() {
 }
 
 #[test]
-fn cancelled_lock_waiter_leaves_no_key_behind() {
+fn cancelling_a_waiting_lock_call_deletes_its_key() {
     simulate_with(TOKEN_TTL, 2, None, |cluster: TestCluster| async move {
         let (admin, bob) = set_up_users(&cluster).await;
         for lease in [7, 8] {
@@ -152,7 +152,7 @@ fn cancelled_lock_waiter_leaves_no_key_behind() {
 }
 
 #[test]
-fn lock_retry_with_same_lease_keeps_queue_position() {
+fn retried_lock_call_keeps_its_position_in_the_queue() {
     simulate_with(TOKEN_TTL, 3, None, |cluster: TestCluster| async move {
         let (admin, bob) = set_up_users(&cluster).await;
         for lease in [7, 8] {
@@ -180,7 +180,7 @@ fn lock_retry_with_same_lease_keeps_queue_position() {
 }
 
 #[test]
-fn lock_waiter_fails_when_its_lease_or_permission_is_revoked() {
+fn waiting_lock_call_fails_if_its_lease_or_permission_is_revoked() {
     simulate_with(TOKEN_TTL, 4, None, |cluster: TestCluster| async move {
         let (admin, client) = set_up_users(&cluster).await;
         for lease in [7, 8] {

@@ -32,7 +32,7 @@ fn everything() -> pb::RangeRequest {
 }
 
 #[test]
-fn range_stream_returns_same_keys_as_range_despite_concurrent_writes() {
+fn range_stream_is_unaffected_by_concurrent_writes() {
     simulate(1, None, |cluster| async move {
         let root = cluster.enable_auth().await;
         let value = "v".repeat(100_000);
@@ -82,7 +82,7 @@ fn range_stream_returns_same_keys_as_range_despite_concurrent_writes() {
 }
 
 #[test]
-fn range_stream_rejects_anonymous_sorted_and_filtered_requests() {
+fn range_stream_rejects_unauthenticated_callers_and_unsupported_options() {
     simulate(1, None, |cluster| async move {
         let root = cluster.enable_auth().await;
         let anonymous = open(&cluster.client(1), &everything()).await;

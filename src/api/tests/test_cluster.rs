@@ -62,22 +62,22 @@ pub(super) struct TestCluster {
     machines: Vec<NodeHandle>,
     /// Log of the client calls that the members have handled. For each call, it records whether the member proposed the
     /// call to raft or answered it from local state.
-    pub(super) observed: Arc<ObservedCalls>,
+    pub(super) observed: Arc<RequestIdRecorder>,
 }
 
 /// An `Observer` for tests that keeps a list of the calls that members have handled. Each item holds a label and the
 /// request id that the client sent. The label is `"proposed"` if the call was proposed to raft, and `"served"` if it
 /// was answered from the member's state.
 #[derive(Default)]
-pub(super) struct ObservedCalls(Mutex<Vec<(&'static str, String)>>);
+pub(super) struct RequestIdRecorder(Mutex<Vec<(&'static str, String)>>);
 
-impl ObservedCalls {
+impl RequestIdRecorder {
     pub(super) fn take(&self) -> Vec<(&'static str, String)> {
         std::mem::take(&mut self.0.lock().unwrap())
     }
 }
 
-impl Observer for ObservedCalls {
+impl Observer for RequestIdRecorder {
     fn observe(&self, event: ObservedEvent<'_>) {
         let observed = match event {
             ObservedEvent::Proposed { call, .. } => ("proposed", call.to_owned()),
@@ -117,7 +117,7 @@ fn config(at: usize, members: &[Member], token_ttl: Duration) -> Config {
 
 impl TestCluster {
     fn start(seed: u64, token_ttl: Duration) -> TestCluster {
-        let observed = Arc::new(ObservedCalls::default());
+        let observed = Arc::new(RequestIdRecorder::default());
         let member = |at: usize| {
             Member::new(
                 &format!("m{at}"),

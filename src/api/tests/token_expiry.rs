@@ -36,20 +36,20 @@ async fn idle_token_works(cluster: TestCluster) -> bool {
 }
 
 #[test]
-fn token_used_on_any_member_stays_valid_and_idle_token_expires() {
+fn only_tokens_that_are_unused_on_all_members_expire() {
     for seed in 0..4 {
         assert!(!simulate_with(TTL, seed, None, idle_token_works));
     }
 }
 
 #[test]
-fn planted_bug_never_proposing_token_expiry_keeps_idle_token_valid() {
+fn idle_token_stays_valid_when_planted_bug_skips_expiry() {
     let bug = Some(Bug::TokenLifetimeB);
     assert!(simulate_with(TTL, 0, bug, idle_token_works));
 }
 
 #[test]
-fn rejected_call_still_extends_lifetime_of_its_auth_token() {
+fn using_a_token_extends_its_lifetime_even_if_the_call_fails() {
     simulate_with(TTL, 1, None, |cluster| async move {
         let root = cluster.enable_auth().await;
         let token = cluster.client(0).login("alice", "alicepw").await.unwrap();

@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 #[test]
-fn call_with_new_token_waits_until_lagging_member_has_applied_the_login() {
+fn lagging_member_delays_calls_until_it_knows_their_token() {
     for seed in 0..5 {
         simulate(seed, None, |cluster| async move {
             cluster.enable_auth().await;
@@ -36,7 +36,7 @@ fn call_with_new_token_waits_until_lagging_member_has_applied_the_login() {
 }
 
 #[test]
-fn isolated_member_reports_unavailable_instead_of_invalid_token() {
+fn isolated_member_returns_unavailable_for_a_token_it_cannot_verify() {
     simulate(1, None, |cluster| async move {
         cluster.enable_auth().await;
         cluster.isolate(2);
@@ -63,7 +63,7 @@ fn isolated_member_reports_unavailable_instead_of_invalid_token() {
 }
 
 #[test]
-fn lagging_member_limits_number_of_calls_waiting_for_token_validation() {
+fn lagging_member_limits_how_many_calls_may_wait_for_token_validation() {
     simulate(1, None, |cluster| async move {
         cluster.enable_auth().await;
         cluster.isolate(2);

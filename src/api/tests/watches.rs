@@ -125,7 +125,7 @@ fn watch_keeps_delivering_after_client_half_closes_stream() {
 }
 
 #[test]
-fn watch_delivers_past_and_live_events_once_and_in_order() {
+fn watch_delivers_each_past_and_new_event_exactly_once_in_order() {
     simulate(1, None, |cluster: TestCluster| async move {
         let root = cluster.enable_auth().await;
         let mut watcher = WatchStreamClient::open(&root).await;
@@ -203,7 +203,7 @@ async fn add_reader_bob(cluster: &TestCluster, root: &TestClient) -> TestClient 
 }
 
 #[test]
-fn denied_watch_does_not_affect_other_watches_on_its_stream() {
+fn denying_one_watch_does_not_affect_others_on_the_same_stream() {
     simulate(2, None, |cluster: TestCluster| async move {
         let root = cluster.enable_auth().await;
         let bob = add_reader_bob(&cluster, &root).await;
@@ -222,7 +222,7 @@ fn denied_watch_does_not_affect_other_watches_on_its_stream() {
 }
 
 #[test]
-fn watch_ends_when_its_user_loses_role_changes_password_or_is_deleted() {
+fn watch_is_cancelled_when_its_user_loses_access() {
     simulate(3, None, |cluster: TestCluster| async move {
         let root = cluster.enable_auth().await;
         let bob = add_reader_bob(&cluster, &root).await;
@@ -271,7 +271,7 @@ fn watch_ends_when_its_user_loses_role_changes_password_or_is_deleted() {
 }
 
 #[test]
-fn invalid_watch_is_rejected_with_etcd_cancel_reason() {
+fn invalid_watch_request_gets_the_same_cancel_reason_as_in_etcd() {
     simulate(4, None, |cluster: TestCluster| async move {
         let root = cluster.enable_auth().await;
         let anonymous = cluster.client(0);
@@ -309,7 +309,7 @@ fn invalid_watch_is_rejected_with_etcd_cancel_reason() {
 
 /// Tests the server behaviour that the Go client's `clientv3.WithRequireLeader` relies on.
 #[test]
-fn leaderless_member_fails_calls_and_streams_that_set_require_leader() {
+fn requests_with_require_leader_fail_when_the_member_has_no_leader() {
     simulate(1, None, |cluster| async move {
         cluster.enable_auth().await;
         let token = cluster.client(2).login("root", "rootpw").await.unwrap();

@@ -45,7 +45,7 @@ pub(in crate::args) struct HttpArgs {
         value_name = "WHERE",
         default_value = "apply"
     )]
-    v2_auth: V2AuthArg,
+    v2_auth: V2AuthModeFlag,
 
     /// Origins of web pages that may read HTTP responses (CORS), comma-separated: `https://example.org`, or `*` for
     /// all.
@@ -71,7 +71,7 @@ pub(in crate::args) struct HttpArgs {
 
 /// Value of the `--v2-auth` flag. It selects when the permissions of a v2 API request are checked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-enum V2AuthArg {
+enum V2AuthModeFlag {
     /// Check permissions when the request is applied from the raft log.
     Apply,
     /// Check on the member that receives the request.
@@ -106,8 +106,8 @@ impl HttpArgs {
         rules.listen_metrics = listen_addresses("listen-metrics-urls", &self.listen_metrics_urls)?;
         rules.gateway = self.enable_grpc_gateway;
         rules.v2 = self.enable_v2.then_some(match self.v2_auth {
-            V2AuthArg::Apply => V2Auth::Apply,
-            V2AuthArg::Receiver => V2Auth::Receiver,
+            V2AuthModeFlag::Apply => V2Auth::Apply,
+            V2AuthModeFlag::Receiver => V2Auth::Receiver,
         });
         // As in etcd, an empty list allows everything.
         let non_empty =

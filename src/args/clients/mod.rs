@@ -9,7 +9,7 @@ use std::time::Duration;
 
 /// Flags for client connections. They limit the number of concurrent gRPC streams, and they configure keep-alive pings.
 #[derive(clap::Args, Debug)]
-pub(super) struct ClientArgs {
+pub(super) struct ClientConnectionArgs {
     /// Maximum number of concurrent calls on one connection; further calls wait in the client.
     #[arg(long, env = "ETCD_MAX_CONCURRENT_STREAMS", value_name = "COUNT", default_value_t = CLIENT_RULES.calls_max,
           value_parser = clap::value_parser!(u32).range(1..))]
@@ -24,7 +24,7 @@ pub(super) struct ClientArgs {
     grpc_keepalive_timeout: Duration,
 }
 
-impl ClientArgs {
+impl ClientConnectionArgs {
     /// Builds the settings for client connections from the flags.
     pub(super) fn rules(&self) -> ClientRules {
         let (interval, timeout) = (self.grpc_keepalive_interval, self.grpc_keepalive_timeout);

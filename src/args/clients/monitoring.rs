@@ -9,7 +9,7 @@ use gatehouse::config::ExtraConfig;
 pub(in crate::args) struct MonitoringArgs {
     /// Detail of `/metrics`: `extensive` adds histograms of call durations.
     #[arg(long, env = "ETCD_METRICS", default_value = "basic")]
-    metrics: MetricsLevel,
+    metrics: MetricsDetailLevel,
 
     /// Report the member as not serving in the gRPC health service while it is being defragmented.
     #[arg(long, env = "ETCD_EXPERIMENTAL_STOP_GRPC_SERVICE_ON_DEFRAG", value_name = "BOOL", num_args = 0..=1,
@@ -19,7 +19,7 @@ pub(in crate::args) struct MonitoringArgs {
 
 /// Value of the `--metrics` flag. It selects how detailed the metrics at `/metrics` are.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-enum MetricsLevel {
+enum MetricsDetailLevel {
     /// All metrics except call durations.
     Basic,
     /// All metrics, including call durations.
@@ -29,7 +29,7 @@ enum MetricsLevel {
 impl MonitoringArgs {
     /// Copies the values of the monitoring flags into the configuration `extras`.
     pub(in crate::args) fn add_to(&self, extras: &mut ExtraConfig) {
-        extras.times_calls = self.metrics == MetricsLevel::Extensive;
+        extras.times_calls = self.metrics == MetricsDetailLevel::Extensive;
         extras.yields_to_defragment = self.experimental_stop_grpc_service_on_defrag;
     }
 }

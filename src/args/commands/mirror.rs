@@ -36,7 +36,7 @@ pub(crate) struct MirrorArgs {
         hide_env_values = true,
         value_name = "NAME:PASSWORD"
     )]
-    user: Option<MirrorLogin>,
+    user: Option<MirrorCredentials>,
     /// User for the source cluster, if it differs from --user.
     #[arg(
         long,
@@ -44,7 +44,7 @@ pub(crate) struct MirrorArgs {
         hide_env_values = true,
         value_name = "NAME:PASSWORD"
     )]
-    from_user: Option<MirrorLogin>,
+    from_user: Option<MirrorCredentials>,
     /// User for the destination cluster, if it differs from --user.
     #[arg(
         long,
@@ -52,7 +52,7 @@ pub(crate) struct MirrorArgs {
         hide_env_values = true,
         value_name = "NAME:PASSWORD"
     )]
-    to_user: Option<MirrorLogin>,
+    to_user: Option<MirrorCredentials>,
     /// CA certificates that verify the members of --from.
     #[arg(long, value_name = "FILE")]
     from_cacert: Option<PathBuf>,
@@ -85,14 +85,14 @@ pub(crate) struct MirrorArgs {
 
 /// User name and password with which the mirror logs in to a cluster.
 #[derive(Clone)]
-pub(crate) struct MirrorLogin {
+pub(crate) struct MirrorCredentials {
     /// Name of the user that the mirror logs in as.
     pub(crate) name: String,
     /// The password. It is omitted from `Debug` output.
     pub(crate) password: Option<String>,
 }
 
-impl fmt::Debug for MirrorLogin {
+impl fmt::Debug for MirrorCredentials {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Login")
             .field("name", &self.name)
@@ -100,17 +100,17 @@ impl fmt::Debug for MirrorLogin {
     }
 }
 
-impl FromStr for MirrorLogin {
+impl FromStr for MirrorCredentials {
     /// Parsing `NAME:PASSWORD` must never fail. If it did, clap would print the value, including the password, in its
     /// error message.
     type Err = Infallible;
 
-    fn from_str(text: &str) -> Result<MirrorLogin, Infallible> {
+    fn from_str(text: &str) -> Result<MirrorCredentials, Infallible> {
         let (name, password) = match text.split_once(':') {
             Some((name, password)) => (name, Some(password.to_owned())),
             None => (text, None),
         };
-        Ok(MirrorLogin {
+        Ok(MirrorCredentials {
             name: name.to_owned(),
             password,
         })
@@ -119,12 +119,12 @@ impl FromStr for MirrorLogin {
 
 /// Connection settings for the source or the destination cluster of a mirror.
 #[derive(Debug)]
-pub(crate) struct MirrorClusterSettings {
+pub(crate) struct MirrorConnectionSettings {
     /// The members to connect to. Each item holds a member's URL (`http://host:port`) and the same member's address
     /// (`host:port`).
     pub(crate) members: Vec<(String, String)>,
     /// Credentials to log in with, if any.
-    pub(crate) login: Option<MirrorLogin>,
+    pub(crate) login: Option<MirrorCredentials>,
     /// Certificate files for connecting to the cluster. They are present only if the cluster's URLs use `https://`.
     pub(crate) tls: Option<ClientTlsFiles>,
 }
@@ -142,9 +142,9 @@ pub(crate) struct ClientTlsFiles {
 #[derive(Debug)]
 pub(crate) struct MirrorSettings {
     /// Settings for connecting to the source cluster.
-    pub(crate) from: MirrorClusterSettings,
+    pub(crate) from: MirrorConnectionSettings,
     /// Settings for connecting to the destination cluster.
-    pub(crate) to: MirrorClusterSettings,
+    pub(crate) to: MirrorConnectionSettings,
     /// Prefix of the keys to copy.
     pub(crate) prefix: String,
     /// Key under which the mirror records its progress. The key is stored in the destination cluster.
@@ -162,7 +162,7 @@ impl MirrorArgs {
     /// Returns an [`ArgsError`] that names the first invalid flag.
     pub(crate) fn settings(self) -> Result<MirrorSettings, ArgsError> {
         let own = |certificate: Option<PathBuf>, key| certificate.zip(key);
-        let login = |flag, own: Option<MirrorLogin>| {
+        let login = |flag, own: Option<MirrorCredentials>| {
             let flag = if own.is_some() { flag } else { "user" };
             let login = own.or_else(|| self.user.clone());
             // An empty environment variable counts as unset.
@@ -206,10 +206,10 @@ impl MirrorArgs {
 /// are validated first.
 fn cluster_connection(
     (flag, urls): (&'static str, &[HttpUrl]),
-    login: Option<MirrorLogin>,
+    login: Option<MirrorCredentials>,
     (authority_flag, authority): (&'static str, Option<PathBuf>),
     client_certificate: Option<(PathBuf, PathBuf)>,
-) -> Result<MirrorClusterSettings, ArgsError> {
+) -> Result<MirrorConnectionSettings, ArgsError> {
     let tls = match (require_same_scheme(flag, urls)?, authority) {
         (true, Some(authority)) => Some(ClientTlsFiles {
             authority,
@@ -226,7 +226,7 @@ fn cluster_connection(
         }
     };
     let members = urls.iter().map(|url| (url.to_string(), url.address()));
-    Ok(MirrorClusterSettings {
+    Ok(MirrorConnectionSettings {
         members: members.collect(),
         login,
         tls,

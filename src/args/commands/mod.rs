@@ -9,7 +9,7 @@ use mirror::MirrorArgs;
 
 /// A subcommand that runs instead of the server.
 #[derive(Debug, Subcommand)]
-pub(crate) enum ProgramCommand {
+pub(crate) enum CliSubcommand {
     /// Creates a member's data directory from a backup or an etcd snapshot. All members of the new cluster must be
     /// restored from the same file.
     Restore(RestoreArgs),

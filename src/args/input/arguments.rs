@@ -1,10 +1,10 @@
 //! Passes the values of supported flags to clap, and extends clap's errors with the source of the value, such as an
 //! environment variable.
 
-use super::merged::MergedFlags;
-use super::value::{FlagInput, FlagSource};
+use super::merged::MergedFlagValues;
+use super::value::{FlagValueSource, GivenFlagValue};
 use crate::args::Args;
-use crate::args::table::FlagType;
+use crate::args::table::FlagValueType;
 use clap::builder::Resettable;
 use clap::error::{ContextKind, ContextValue};
 use clap::{CommandFactory as _, FromArgMatches as _};
@@ -14,7 +14,7 @@ use std::ffi::OsString;
 ///
 /// # Errors
 /// Returns a usage error if a value is invalid.
-pub(super) fn parse(merged: &MergedFlags) -> Result<Args, clap::Error> {
+pub(super) fn parse(merged: &MergedFlagValues) -> Result<Args, clap::Error> {
     let mut words = vec![OsString::from("gatehouse")];
     for given in merged.supported_values() {
         words.push(to_argument(given)?);
@@ -26,16 +26,16 @@ pub(super) fn parse(merged: &MergedFlags) -> Result<Args, clap::Error> {
     args.map_err(|error| with_source(error, merged))
 }
 
-fn to_argument(given: &FlagInput) -> Result<OsString, clap::Error> {
+fn to_argument(given: &GivenFlagValue) -> Result<OsString, clap::Error> {
     let mut word = OsString::from(format!("--{}=", given.flag.name));
     let normal = || given.flag.value.normalise(&given.value.to_string_lossy());
     let value = match given.flag.value {
         // Pass an invalid value on unchanged, so that clap reports it.
-        FlagType::Bool | FlagType::Count => {
+        FlagValueType::Bool | FlagValueType::Count => {
             normal().map_or_else(|_| given.value.clone(), OsString::from)
         }
         // Reject invalid URLs here, because clap's error would print the value, which may contain a password.
-        FlagType::Urls => match normal() {
+        FlagValueType::Urls => match normal() {
             Ok(urls) => urls.into(),
             Err(reason) => {
                 return Err(
@@ -43,13 +43,16 @@ fn to_argument(given: &FlagInput) -> Result<OsString, clap::Error> {
                 );
             }
         },
-        FlagType::Duration | FlagType::List | FlagType::Text | FlagType::Any => given.value.clone(),
+        FlagValueType::Duration
+        | FlagValueType::List
+        | FlagValueType::Text
+        | FlagValueType::Any => given.value.clone(),
     };
     word.push(value);
     Ok(word)
 }
 
-fn with_source(mut error: clap::Error, merged: &MergedFlags) -> clap::Error {
+fn with_source(mut error: clap::Error, merged: &MergedFlagValues) -> clap::Error {
     if let Some(ContextValue::String(value)) = error.get(ContextKind::InvalidValue) {
         let shown = value.escape_debug().to_string();
         error.insert(ContextKind::InvalidValue, ContextValue::String(shown));
@@ -64,7 +67,7 @@ fn with_source(mut error: clap::Error, merged: &MergedFlags) -> clap::Error {
         .next();
     match name.and_then(|name| merged.get(name)) {
         None => error,
-        Some(given) if given.source == FlagSource::CommandLine => error,
+        Some(given) if given.source == FlagValueSource::CommandLine => error,
         Some(given) => {
             let text = error.to_string();
             let text = text.trim_start_matches("error: ");

@@ -1,9 +1,9 @@
 //! Parses the command line like Go's `flag` package. A flag has one or two dashes, and its value follows `=` or is the
 //! next argument. Boolean flags need no value.
 
-use super::value::{FlagInput, FlagSource};
+use super::value::{FlagValueSource, GivenFlagValue};
 use crate::args::Args;
-use crate::args::table::{self, FlagType};
+use crate::args::table::{self, FlagValueType};
 use crate::args::usage::{unexpected_argument, usage_error};
 use clap::CommandFactory as _;
 use std::ffi::{OsStr, OsString};
@@ -15,9 +15,9 @@ use std::os::unix::ffi::{OsStrExt as _, OsStringExt as _};
 /// Returns a clap error for an invalid command line, and also for `--help` and `--version`.
 pub(super) fn parse_flags(
     words: impl IntoIterator<Item = OsString>,
-) -> Result<Vec<FlagInput>, clap::Error> {
+) -> Result<Vec<GivenFlagValue>, clap::Error> {
     let mut words = words.into_iter().peekable();
-    let mut given: Vec<FlagInput> = Vec::new();
+    let mut given: Vec<GivenFlagValue> = Vec::new();
     while let Some(word) = words.next() {
         let Some((name, value)) = split_flag(&word) else {
             return match words.peek() {
@@ -31,7 +31,7 @@ pub(super) fn parse_flags(
         };
         let value = match value {
             Some(value) => value,
-            None if flag.value.is_optional() => "true".into(),
+            None if flag.value.value_is_optional() => "true".into(),
             None => match words.next_if(|next| !is_known_flag(next)) {
                 Some(next) => next,
                 None => {
@@ -46,8 +46,8 @@ pub(super) fn parse_flags(
         {
             return Err(help_or_version("--version"));
         }
-        let source = FlagSource::CommandLine;
-        given.push(FlagInput {
+        let source = FlagValueSource::CommandLine;
+        given.push(GivenFlagValue {
             flag,
             name,
             value,
@@ -100,11 +100,12 @@ fn unknown_flag_error(name: &str) -> clap::Error {
     }
 }
 
-fn positional_argument_error(word: &OsStr, before: Option<&FlagInput>) -> clap::Error {
+fn positional_argument_error(word: &OsStr, before: Option<&GivenFlagValue>) -> clap::Error {
     let word = word.to_string_lossy();
     match before {
-        Some(FlagInput { flag, name, .. })
-            if flag.value == FlagType::Bool && FlagType::Bool.normalise(&word).is_ok() =>
+        Some(GivenFlagValue { flag, name, .. })
+            if flag.value == FlagValueType::Bool
+                && FlagValueType::Bool.normalise(&word).is_ok() =>
         {
             usage_error(format!(
                 "the value of '--{name}' must follow '=', as in --{name}={word}"

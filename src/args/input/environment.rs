@@ -1,6 +1,6 @@
 //! Reads flag values from environment variables, such as `ETCD_DATA_DIR` for `--data-dir`.
 
-use super::value::{FlagInput, FlagSource};
+use super::value::{FlagValueSource, GivenFlagValue};
 use crate::args::table;
 use std::ffi::OsString;
 
@@ -11,7 +11,7 @@ const UNSUPPORTED_ARCH_VARIABLE: &str = "ETCD_UNSUPPORTED_ARCH";
 /// variables that correspond to no flag. As in etcd, a variable with an empty value is treated as unset.
 pub(super) fn parse_variables(
     variables: impl IntoIterator<Item = (OsString, OsString)>,
-) -> (Vec<FlagInput>, Vec<String>) {
+) -> (Vec<GivenFlagValue>, Vec<String>) {
     let mut variables: Vec<_> = variables.into_iter().collect();
     variables.sort_unstable();
     let (mut given, mut unknown) = (Vec::new(), Vec::new());
@@ -27,8 +27,8 @@ pub(super) fn parse_variables(
         let may_be_flag = rest == rest.to_uppercase() && name != "version";
         match table::find(&name).filter(|_| may_be_flag) {
             Some(flag) => {
-                let source = FlagSource::Variable(variable.into_owned());
-                given.push(FlagInput {
+                let source = FlagValueSource::Variable(variable.into_owned());
+                given.push(GivenFlagValue {
                     flag,
                     name,
                     value,

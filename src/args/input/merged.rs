@@ -1,18 +1,18 @@
 //! Merges flag values from several sources into one effective value per flag.
 
 use super::feature_gates;
-use super::value::FlagInput;
+use super::value::GivenFlagValue;
 use crate::args::error::ArgsError;
-use crate::args::table::{FlagDefinition, FlagSupport, FlagType};
+use crate::args::table::{FlagDefinition, FlagSupportLevel, FlagValueType};
 use crate::args::usage::usage_error;
 use std::collections::BTreeMap;
 
 /// The value that applies to each flag after all sources, such as the command line and the environment, have been
 /// merged. The map is keyed by flag name.
 #[derive(Debug)]
-pub(crate) struct MergedFlags(BTreeMap<&'static str, FlagInput>);
+pub(crate) struct MergedFlagValues(BTreeMap<&'static str, GivenFlagValue>);
 
-impl MergedFlags {
+impl MergedFlagValues {
     /// Merges the flag values from several `sources`, such as the environment and the command line. A later source
     /// overrides an earlier one. If one source sets a flag several times, the last value wins.
     ///
@@ -20,11 +20,11 @@ impl MergedFlags {
     /// Returns a usage error if one source sets the same flag under two different names. Also returns one if
     /// `--feature-gates` names an unknown feature.
     pub(super) fn new(
-        sources: impl IntoIterator<Item = Vec<FlagInput>>,
-    ) -> Result<MergedFlags, clap::Error> {
+        sources: impl IntoIterator<Item = Vec<GivenFlagValue>>,
+    ) -> Result<MergedFlagValues, clap::Error> {
         let mut merged = BTreeMap::new();
         for source in sources {
-            let mut from_source: BTreeMap<&'static str, FlagInput> = BTreeMap::new();
+            let mut from_source: BTreeMap<&'static str, GivenFlagValue> = BTreeMap::new();
             for given in feature_gates::expand(source)? {
                 if let Some(other) = from_source.get(given.flag.name)
                     && other.name != given.name
@@ -38,11 +38,11 @@ impl MergedFlags {
             }
             merged.extend(from_source);
         }
-        Ok(MergedFlags(merged))
+        Ok(MergedFlagValues(merged))
     }
 
     /// Returns the value that applies to the flag `name` after all sources have been merged.
-    pub(super) fn get(&self, name: &str) -> Option<&FlagInput> {
+    pub(super) fn get(&self, name: &str) -> Option<&GivenFlagValue> {
         self.0.get(name)
     }
 
@@ -59,15 +59,20 @@ impl MergedFlags {
     /// Returns the values that were given for the flags that Gatehouse supports. As in etcd, a flag that is set to the
     /// empty string counts as not given, so it is left out. The two exceptions are `--name` and
     /// `--initial-cluster-token`.
-    pub(super) fn supported_values(&self) -> impl Iterator<Item = &FlagInput> {
-        let is_text = |value| matches!(value, FlagType::Text | FlagType::Urls | FlagType::List);
+    pub(super) fn supported_values(&self) -> impl Iterator<Item = &GivenFlagValue> {
+        let is_text = |value| {
+            matches!(
+                value,
+                FlagValueType::Text | FlagValueType::Urls | FlagValueType::List
+            )
+        };
         let may_be_empty = |name: &str| ["name", "initial-cluster-token"].contains(&name);
-        let is_set = move |given: &&FlagInput| {
+        let is_set = move |given: &&GivenFlagValue| {
             !given.value.is_empty() || !is_text(given.flag.value) || may_be_empty(given.flag.name)
         };
         self.0
             .values()
-            .filter(|given| matches!(given.flag.support, FlagSupport::Supported))
+            .filter(|given| matches!(given.flag.support, FlagSupportLevel::Supported))
             .filter(is_set)
     }
 
@@ -80,11 +85,11 @@ impl MergedFlags {
         let mut found = Vec::new();
         for given in self.0.values() {
             let FlagDefinition { value, support, .. } = given.flag;
-            let (FlagSupport::Ignored {
+            let (FlagSupportLevel::Ignored {
                 neutral_values: same,
                 ..
             }
-            | FlagSupport::Rejected {
+            | FlagSupportLevel::Rejected {
                 neutral_values: same,
                 ..
             }) = support
@@ -99,15 +104,15 @@ impl MergedFlags {
                 continue;
             }
             match support {
-                FlagSupport::Rejected { instead, .. } => {
+                FlagSupportLevel::Rejected { instead, .. } => {
                     return Err(
                         given.to_error(&format!("'--{}' is not supported: {instead}", given.name))
                     );
                 }
-                FlagSupport::Ignored { reason: why, .. } => {
+                FlagSupportLevel::Ignored { reason: why, .. } => {
                     found.push(format!("{} ({why})", given.label()))
                 }
-                FlagSupport::Supported | FlagSupport::AliasOf(_) => {}
+                FlagSupportLevel::Supported | FlagSupportLevel::AliasOf(_) => {}
             }
         }
         Ok(found)

@@ -11,10 +11,10 @@ mod value;
 
 use crate::args::Args;
 use crate::args::usage::usage_error;
-pub(crate) use merged::MergedFlags;
+pub(crate) use merged::MergedFlagValues;
 use std::ffi::OsString;
 use std::path::Path;
-pub(crate) use value::{FlagInput, FlagSource};
+pub(crate) use value::{FlagValueSource, GivenFlagValue};
 
 /// Name of the flag that specifies a configuration file. If such a file is given, all other flags and environment
 /// variables are ignored.
@@ -29,7 +29,7 @@ pub(crate) struct ParsedFlags {
     pub(crate) warnings: Vec<String>,
     /// The value of each flag, together with the place that the value came from. Later error messages use it to say
     /// where an invalid value was set.
-    pub(crate) merged_flags: MergedFlags,
+    pub(crate) merged_flags: MergedFlagValues,
 }
 
 /// Parses the command-line arguments `words` and the environment `variables`. `words` must not include the program
@@ -43,12 +43,13 @@ pub(crate) struct ParsedFlags {
 pub(crate) fn read(
     words: impl IntoIterator<Item = OsString>,
     variables: impl IntoIterator<Item = (OsString, OsString)>,
-    read_file: impl FnOnce(&Path) -> Result<Vec<FlagInput>, String>,
+    read_file: impl FnOnce(&Path) -> Result<Vec<GivenFlagValue>, String>,
 ) -> Result<ParsedFlags, clap::Error> {
     let from_command_line = command_line::parse_flags(words)?;
     let (from_environment, unknown_variables) = environment::parse_variables(variables);
     let mut warnings = Vec::new();
-    let names_file = |given: &&FlagInput| given.flag.name == CONFIG_FILE && !given.value.is_empty();
+    let names_file =
+        |given: &&GivenFlagValue| given.flag.name == CONFIG_FILE && !given.value.is_empty();
     let file = from_command_line.iter().rfind(names_file);
     let merged = if let Some(file) = file.or(from_environment.iter().rfind(names_file)) {
         let given = read_file(Path::new(&file.value)).map_err(usage_error)?;
@@ -56,15 +57,15 @@ pub(crate) fn read(
         let ignored = ignored.filter(|given| given.flag.name != CONFIG_FILE);
         warnings.extend(format_warning(
             "ignoring flags and variables because a configuration file is given",
-            ignored.map(FlagInput::label),
+            ignored.map(GivenFlagValue::label),
         ));
-        MergedFlags::new([given])?
+        MergedFlagValues::new([given])?
     } else {
         warnings.extend(format_warning(
             "ignoring unknown variables",
             unknown_variables,
         ));
-        MergedFlags::new([from_environment, from_command_line])?
+        MergedFlagValues::new([from_environment, from_command_line])?
     };
     warnings.extend(format_warning(
         "ignoring flags that have no effect",

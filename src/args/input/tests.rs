@@ -24,7 +24,7 @@ fn sample_settings(line: &str, environment: &[(&str, &str)]) -> (String, u64, bo
 }
 
 #[test]
-fn flags_parse_like_go_flag_package() {
+fn command_line_follows_the_syntax_of_the_go_flag_package() {
     for line in [
         "--name m1 --election-timeout 700 --client-cert-auth",
         "-name m1 -election-timeout 700 -client-cert-auth",
@@ -50,7 +50,7 @@ fn flags_parse_like_go_flag_package() {
 }
 
 #[test]
-fn flags_override_environment_and_empty_variables_are_ignored() {
+fn command_line_flags_override_environment_variables() {
     let environment = [
         ("ETCD_NAME", "of-variable"),
         ("ETCD_ELECTION_TIMEOUT", "700"),
@@ -83,7 +83,7 @@ fn assert_rejected(line: &str, environment: &[(&str, &str)], expected: &str) {
 }
 
 #[test]
-fn usage_error_says_what_is_wrong_and_where_the_value_came_from() {
+fn usage_error_names_the_problem_and_the_source_of_the_value() {
     for (line, expected) in [
         ("--nmae=secret", "unexpected argument '--nmae' found"),
         ("m1", "unexpected argument 'm1' found"),
@@ -148,7 +148,7 @@ fn usage_error_says_what_is_wrong_and_where_the_value_came_from() {
 }
 
 #[test]
-fn conflicting_flag_error_says_where_the_value_came_from() {
+fn error_for_conflicting_flags_names_the_source_of_the_value() {
     let read = read_all("", &[("ETCD_ELECTION_TIMEOUT", "100")]).unwrap();
     let error = read
         .merged_flags
@@ -159,7 +159,7 @@ fn conflicting_flag_error_says_where_the_value_came_from() {
 }
 
 #[test]
-fn ignored_flags_and_unknown_variables_produce_warnings() {
+fn warnings_list_ignored_flags_and_unknown_environment_variables() {
     let warnings = |line, environment| read_all(line, environment).unwrap().warnings;
     let none: [&str; 0] = [];
     // Values that match the server's actual behaviour produce no warning.
@@ -200,12 +200,12 @@ fn ignored_flags_and_unknown_variables_produce_warnings() {
 }
 
 #[test]
-fn config_file_overrides_all_flags_and_variables() {
-    let name = FlagInput {
+fn all_flags_and_environment_variables_are_ignored_if_config_file_is_given() {
+    let name = GivenFlagValue {
         flag: crate::args::table::find("name").unwrap(),
         name: "name".to_owned(),
         value: "of-file".into(),
-        source: FlagSource::File {
+        source: FlagValueSource::File {
             path: "etcd.yml".to_owned(),
             line: 3,
             column: 7,

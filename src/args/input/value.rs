@@ -7,18 +7,18 @@ use std::fmt;
 
 /// A value that the user gave for a flag, together with the place that the value came from, such as the command line.
 #[derive(Clone, Debug)]
-pub(crate) struct FlagInput {
+pub(crate) struct GivenFlagValue {
     /// Definition of the flag for which this value was given.
     pub(crate) flag: &'static FlagDefinition,
     /// The flag name that the user wrote. It may be an older alias of the flag's current name.
     pub(crate) name: String,
     pub(crate) value: OsString,
-    pub(crate) source: FlagSource,
+    pub(crate) source: FlagValueSource,
 }
 
 /// Source of a flag value: the command line, an environment variable or the configuration file.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum FlagSource {
+pub(crate) enum FlagValueSource {
     /// The value was given on the command line.
     CommandLine,
     /// The value came from the environment variable with this name.
@@ -34,25 +34,27 @@ pub(crate) enum FlagSource {
     },
 }
 
-impl fmt::Display for FlagSource {
+impl fmt::Display for FlagValueSource {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            FlagSource::CommandLine => f.write_str("the command line"),
-            FlagSource::Variable(name) => f.write_str(name),
-            FlagSource::File { path, line, column } => {
+            FlagValueSource::CommandLine => f.write_str("the command line"),
+            FlagValueSource::Variable(name) => f.write_str(name),
+            FlagValueSource::File { path, line, column } => {
                 write!(f, "line {line}, column {column} of {path}")
             }
         }
     }
 }
 
-impl FlagInput {
+impl GivenFlagValue {
     /// Returns the name under which the user gave this value. That is either a flag such as `--name` or an environment
     /// variable such as `ETCD_NAME`.
     pub(super) fn label(&self) -> String {
         match &self.source {
-            FlagSource::Variable(name) => name.clone(),
-            FlagSource::CommandLine | FlagSource::File { .. } => format!("--{}", self.name),
+            FlagValueSource::Variable(name) => name.clone(),
+            FlagValueSource::CommandLine | FlagValueSource::File { .. } => {
+                format!("--{}", self.name)
+            }
         }
     }
 
@@ -60,7 +62,7 @@ impl FlagInput {
     /// environment variable. The place is added at the end of the message's first line. If the value came from the
     /// command line, `text` is returned unchanged.
     pub(super) fn with_source(&self, text: &str) -> String {
-        if self.source == FlagSource::CommandLine {
+        if self.source == FlagValueSource::CommandLine {
             return text.to_owned();
         }
         let end = text.find('\n').unwrap_or(text.len());

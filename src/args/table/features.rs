@@ -3,7 +3,7 @@
 use super::flag::{
     ALL, FlagDefinition, GATEHOUSE_ONLY, SINCE_5, SINCE_6, UNTIL_5, ignored, renamed, supported,
 };
-use super::value::FlagType::{Bool, Duration, Text};
+use super::value::FlagValueType::{Bool, Duration, Text};
 
 const LEASE_CHECKPOINT_REASON: &str = "every member always tracks the remaining TTL of each lease";
 const HASH_CHECK_REASON: &str =

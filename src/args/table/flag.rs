@@ -1,6 +1,6 @@
 //! The definition of a flag: the etcd releases that have it, its value type, and how Gatehouse handles it.
 
-use super::value::FlagType;
+use super::value::FlagValueType;
 use std::fmt;
 
 /// Definition of one command-line flag: its name, its value type, the etcd releases that have it, and how Gatehouse
@@ -9,29 +9,29 @@ use std::fmt;
 pub(crate) struct FlagDefinition {
     /// Name of the flag, without dashes.
     pub(crate) name: &'static str,
-    pub(super) releases: EtcdReleases,
+    pub(super) releases: EtcdReleaseRange,
     /// Type of value that the flag accepts.
-    pub(crate) value: FlagType,
-    pub(crate) support: FlagSupport,
+    pub(crate) value: FlagValueType,
+    pub(crate) support: FlagSupportLevel,
 }
 
 /// The range of etcd releases that have a particular flag. The two fields are the minor versions of the first and the
 /// last such release. For example, `(5, 6)` means etcd 3.5 to 3.6. Only the releases 3.4 to 3.6 are taken into account.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct EtcdReleases(pub(super) u8, pub(super) u8);
+pub(super) struct EtcdReleaseRange(pub(super) u8, pub(super) u8);
 
-pub(super) const ALL: EtcdReleases = EtcdReleases(4, 6);
-pub(super) const SINCE_5: EtcdReleases = EtcdReleases(5, 6);
-pub(super) const SINCE_6: EtcdReleases = EtcdReleases(6, 6);
-pub(super) const UNTIL_5: EtcdReleases = EtcdReleases(4, 5);
-pub(super) const UNTIL_4: EtcdReleases = EtcdReleases(4, 4);
-pub(super) const BEFORE_4: EtcdReleases = EtcdReleases(0, 3);
+pub(super) const ALL: EtcdReleaseRange = EtcdReleaseRange(4, 6);
+pub(super) const SINCE_5: EtcdReleaseRange = EtcdReleaseRange(5, 6);
+pub(super) const SINCE_6: EtcdReleaseRange = EtcdReleaseRange(6, 6);
+pub(super) const UNTIL_5: EtcdReleaseRange = EtcdReleaseRange(4, 5);
+pub(super) const UNTIL_4: EtcdReleaseRange = EtcdReleaseRange(4, 4);
+pub(super) const BEFORE_4: EtcdReleaseRange = EtcdReleaseRange(0, 3);
 /// Special value that marks a flag as specific to Gatehouse. No etcd release has such a flag.
-pub(super) const GATEHOUSE_ONLY: EtcdReleases = EtcdReleases(0, 0);
+pub(super) const GATEHOUSE_ONLY: EtcdReleaseRange = EtcdReleaseRange(0, 0);
 
 /// Level of support that Gatehouse has for one of etcd's flags.
 #[derive(Debug)]
-pub(crate) enum FlagSupport {
+pub(crate) enum FlagSupportLevel {
     /// The flag works as it does in etcd.
     Supported,
     /// The flag is an alias of another flag. The field is the name of that other flag.
@@ -53,10 +53,10 @@ pub(crate) enum FlagSupport {
 
 pub(super) const fn supported(
     name: &'static str,
-    releases: EtcdReleases,
-    value: FlagType,
+    releases: EtcdReleaseRange,
+    value: FlagValueType,
 ) -> FlagDefinition {
-    let support = FlagSupport::Supported;
+    let support = FlagSupportLevel::Supported;
     FlagDefinition {
         name,
         releases,
@@ -67,21 +67,21 @@ pub(super) const fn supported(
 
 pub(super) const fn renamed(
     name: &'static str,
-    releases: EtcdReleases,
+    releases: EtcdReleaseRange,
     to: &'static str,
 ) -> FlagDefinition {
     FlagDefinition {
         name,
         releases,
-        value: FlagType::Text,
-        support: FlagSupport::AliasOf(to),
+        value: FlagValueType::Text,
+        support: FlagSupportLevel::AliasOf(to),
     }
 }
 
 pub(super) const fn ignored(
     name: &'static str,
-    releases: EtcdReleases,
-    value: FlagType,
+    releases: EtcdReleaseRange,
+    value: FlagValueType,
     neutral_values: &'static [&'static str],
     reason: &'static str,
 ) -> FlagDefinition {
@@ -89,7 +89,7 @@ pub(super) const fn ignored(
         name,
         releases,
         value,
-        support: FlagSupport::Ignored {
+        support: FlagSupportLevel::Ignored {
             neutral_values,
             reason,
         },
@@ -98,8 +98,8 @@ pub(super) const fn ignored(
 
 pub(super) const fn rejected(
     name: &'static str,
-    releases: EtcdReleases,
-    value: FlagType,
+    releases: EtcdReleaseRange,
+    value: FlagValueType,
     neutral_values: &'static [&'static str],
     instead: &'static str,
 ) -> FlagDefinition {
@@ -107,31 +107,31 @@ pub(super) const fn rejected(
         name,
         releases,
         value,
-        support: FlagSupport::Rejected {
+        support: FlagSupportLevel::Rejected {
             neutral_values,
             instead,
         },
     }
 }
 
-impl fmt::Display for FlagSupport {
+impl fmt::Display for FlagSupportLevel {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            FlagSupport::Supported => f.write_str("works"),
-            FlagSupport::AliasOf(newer) => write!(f, "the same as --{newer}"),
-            FlagSupport::Ignored { reason, .. } => write!(f, "no effect: {reason}"),
-            FlagSupport::Rejected { instead, .. } => write!(f, "refused: {instead}"),
+            FlagSupportLevel::Supported => f.write_str("works"),
+            FlagSupportLevel::AliasOf(newer) => write!(f, "the same as --{newer}"),
+            FlagSupportLevel::Ignored { reason, .. } => write!(f, "no effect: {reason}"),
+            FlagSupportLevel::Rejected { instead, .. } => write!(f, "refused: {instead}"),
         }
     }
 }
 
-impl fmt::Display for EtcdReleases {
+impl fmt::Display for EtcdReleaseRange {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             &GATEHOUSE_ONLY => f.write_str("none"),
             &ALL => f.write_str("all"),
-            EtcdReleases(first, 6) => write!(f, "since 3.{first}"),
-            EtcdReleases(_, last) => write!(f, "until 3.{last}"),
+            EtcdReleaseRange(first, 6) => write!(f, "since 3.{first}"),
+            EtcdReleaseRange(_, last) => write!(f, "until 3.{last}"),
         }
     }
 }

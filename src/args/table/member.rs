@@ -1,7 +1,7 @@
 //! Flags for a member's identity, its listen addresses and cluster bootstrap.
 
 use super::flag::{ALL, FlagDefinition, SINCE_5, SINCE_6, ignored, rejected, supported};
-use super::value::FlagType::{Bool, Count, Duration, List, Text, Urls};
+use super::value::FlagValueType::{Bool, Count, Duration, List, Text, Urls};
 
 const DISCOVERY_ALTERNATIVE: &str = "list the members in --initial-cluster";
 const DISCOVERY_REASON: &str = "discovery is not supported; list the members in --initial-cluster";

@@ -13,8 +13,8 @@ mod security;
 mod tests;
 mod value;
 
-pub(crate) use flag::{FlagDefinition, FlagSupport};
-pub(crate) use value::FlagType;
+pub(crate) use flag::{FlagDefinition, FlagSupportLevel};
+pub(crate) use value::FlagValueType;
 
 /// All flags, in groups. Each group has the heading under which it appears in `docs/flags.md`, and the groups are in
 /// the same order as in that file.
@@ -45,7 +45,7 @@ pub(crate) fn find_feature_gate(name: &str) -> Option<&'static FlagDefinition> {
 
 fn resolve_alias(flag: &'static FlagDefinition) -> Option<&'static FlagDefinition> {
     match flag.support {
-        FlagSupport::AliasOf(newer) => find(newer),
+        FlagSupportLevel::AliasOf(newer) => find(newer),
         _ => Some(flag),
     }
 }
@@ -53,7 +53,7 @@ fn resolve_alias(flag: &'static FlagDefinition) -> Option<&'static FlagDefinitio
 /// Returns the section of `--help` that lists the flag aliases and the unsupported flags. clap cannot generate this
 /// section, because these flags are not declared as clap arguments.
 pub(crate) fn other_flags_help() -> String {
-    let others = flags().filter(|flag| !matches!(flag.support, FlagSupport::Supported));
+    let others = flags().filter(|flag| !matches!(flag.support, FlagSupportLevel::Supported));
     let line = |flag: &FlagDefinition| {
         format!("  --{} [{}]: {}\n", flag.name, flag.releases, flag.support)
     };

@@ -1,7 +1,7 @@
 //! Flags for logs, metrics and traces.
 
 use super::flag::{ALL, FlagDefinition, SINCE_5, SINCE_6, UNTIL_4, ignored, renamed, supported};
-use super::value::FlagType::{Bool, Count, Duration, List, Text, Urls};
+use super::value::FlagValueType::{Bool, Count, Duration, List, Text, Urls};
 
 const TRACING_REASON: &str = "no traces are sent";
 const SLOW_REQUEST_REASON: &str = "slow requests are not logged";

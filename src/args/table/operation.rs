@@ -3,7 +3,7 @@
 use super::flag::{
     ALL, FlagDefinition, GATEHOUSE_ONLY, SINCE_5, SINCE_6, UNTIL_4, ignored, renamed, supported,
 };
-use super::value::FlagType::{Bool, Count, Duration, Text};
+use super::value::FlagValueType::{Bool, Count, Duration, Text};
 
 const BBOLT_REASON: &str = "the store does not use bbolt";
 const COMPACTION_REASON: &str = "a compaction removes old versions in small steps between requests";

@@ -1,7 +1,7 @@
 //! Flags that etcd has removed, or accepts and ignores itself.
 
 use super::flag::{ALL, FlagDefinition, SINCE_5, UNTIL_5, ignored, rejected};
-use super::value::FlagType::{Any, Count, Text};
+use super::value::FlagValueType::{Any, Count, Text};
 
 const V2_DEPRECATION_REASON: &str = "the server never discards v2 data because of this flag";
 const PROXY_REASON: &str = "this flag only applies to --proxy, which is not supported";

@@ -3,7 +3,7 @@
 use super::flag::{
     ALL, BEFORE_4, FlagDefinition, SINCE_5, SINCE_6, ignored, rejected, renamed, supported,
 };
-use super::value::FlagType::{Bool, Count, List, Text};
+use super::value::FlagValueType::{Bool, Count, List, Text};
 
 const SEPARATE_CA_ADVICE: &str = "every certificate signed by the trusted CA is accepted; to restrict access, use a dedicated CA";
 const SAN_CHECK_REASON: &str = "the server never compares a member's certificate with its address";

@@ -18,15 +18,15 @@ fn arguments() -> Vec<(String, String)> {
 }
 
 #[test]
-fn supported_flags_match_clap_arguments() {
+fn flag_table_and_clap_list_the_same_supported_flags() {
     let arguments: BTreeSet<String> = arguments().into_iter().map(|(name, _)| name).collect();
-    let works = flags().filter(|flag| matches!(flag.support, FlagSupport::Supported));
+    let works = flags().filter(|flag| matches!(flag.support, FlagSupportLevel::Supported));
     let works: BTreeSet<String> = works.map(|flag| flag.name.to_owned()).collect();
     assert_eq!(works, arguments);
 }
 
 #[test]
-fn flag_names_are_unique_and_aliases_resolve() {
+fn flag_names_are_unique_and_every_alias_refers_to_a_known_flag() {
     let mut names = BTreeSet::new();
     for flag in flags() {
         assert!(
@@ -36,7 +36,7 @@ fn flag_names_are_unique_and_aliases_resolve() {
         );
         let found = find(flag.name).expect(flag.name);
         assert!(
-            !matches!(found.support, FlagSupport::AliasOf(_)),
+            !matches!(found.support, FlagSupportLevel::AliasOf(_)),
             "{}",
             flag.name
         );
@@ -51,13 +51,13 @@ fn flag_names_are_unique_and_aliases_resolve() {
 }
 
 #[test]
-fn accepted_values_of_unsupported_flags_are_valid_for_the_flag_type() {
+fn values_allowed_for_unsupported_flags_have_the_correct_type() {
     for flag in flags().chain(features::GATES) {
-        let (FlagSupport::Ignored {
+        let (FlagSupportLevel::Ignored {
             neutral_values: same,
             ..
         }
-        | FlagSupport::Rejected {
+        | FlagSupportLevel::Rejected {
             neutral_values: same,
             ..
         }) = flag.support
@@ -80,7 +80,7 @@ fn tables() -> String {
     let row = |flag: &FlagDefinition| {
         let help = arguments.iter().find(|(name, _)| name == flag.name);
         let here = match (&flag.support, help) {
-            (FlagSupport::Supported, Some((_, help))) => format!("works: {help}"),
+            (FlagSupportLevel::Supported, Some((_, help))) => format!("works: {help}"),
             (here, _) => here.to_string(),
         };
         let releases = flag.releases;
@@ -98,7 +98,7 @@ fn tables() -> String {
 }
 
 #[test]
-fn flags_md_matches_the_flag_table() {
+fn generated_flag_documentation_is_up_to_date() {
     let project = Path::new(env!("CARGO_MANIFEST_DIR"));
     let document = std::fs::read_to_string(project.join("docs/flags.md")).unwrap_or_default();
     let tables = tables();

@@ -4,7 +4,7 @@ use crate::args::duration::duration;
 
 /// Type of value that a flag accepts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum FlagType {
+pub(crate) enum FlagValueType {
     /// The flag takes a boolean. Giving the flag without a value means true.
     Bool,
     /// The flag takes an integer.
@@ -21,11 +21,11 @@ pub(crate) enum FlagType {
     Any,
 }
 
-impl FlagType {
+impl FlagValueType {
     /// Whether a flag of this type may be given without a value. If the user does give such a flag a value, the form
     /// must be `--flag=value` and not `--flag value`.
-    pub(crate) fn is_optional(self) -> bool {
-        matches!(self, FlagType::Bool | FlagType::Any)
+    pub(crate) fn value_is_optional(self) -> bool {
+        matches!(self, FlagValueType::Bool | FlagValueType::Any)
     }
 
     /// Converts the flag value `text` to a canonical spelling, so that different spellings of one value compare equal.
@@ -35,19 +35,19 @@ impl FlagType {
     /// Returns a description of the expected format if the value is invalid.
     pub(crate) fn normalise(self, text: &str) -> Result<String, String> {
         match self {
-            FlagType::Bool => match text {
+            FlagValueType::Bool => match text {
                 "1" | "t" | "T" | "true" | "TRUE" | "True" => Ok("true".to_owned()),
                 "0" | "f" | "F" | "false" | "FALSE" | "False" => Ok("false".to_owned()),
                 _ => Err("must be true or false".to_owned()),
             },
             // etcd also accepts digit separators, as in `2_000`.
-            FlagType::Count => match text.replace('_', "").parse::<i128>() {
+            FlagValueType::Count => match text.replace('_', "").parse::<i128>() {
                 Ok(number) => Ok(number.to_string()),
                 Err(_) => Err("must be a whole number".to_owned()),
             },
-            FlagType::Duration => Ok(format!("{}ns", duration(text)?.as_nanos())),
-            FlagType::Urls => normalise_urls(text),
-            FlagType::List | FlagType::Text | FlagType::Any => Ok(text.to_owned()),
+            FlagValueType::Duration => Ok(format!("{}ns", duration(text)?.as_nanos())),
+            FlagValueType::Urls => normalise_urls(text),
+            FlagValueType::List | FlagValueType::Text | FlagValueType::Any => Ok(text.to_owned()),
         }
     }
 

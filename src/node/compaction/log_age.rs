@@ -16,21 +16,21 @@ const SAMPLES_PER_RETENTION: u32 = 10;
 /// Tracks the age of raft log entries, in order to find the entries that are old enough to truncate. It does so by
 /// periodically recording the applied index together with the current time.
 #[derive(Debug)]
-pub(super) struct LogAgeTracker {
+pub(super) struct RaftLogAgeTracker {
     retention: Duration,
     samples: VecDeque<(Duration, u64)>,
 }
 
-impl LogAgeTracker {
+impl RaftLogAgeTracker {
     /// Creates a tracker for the age of raft log entries. `retention` is the member's setting for automatic compaction,
     /// which also determines how long log entries are kept.
-    pub(super) fn new(retention: Retention) -> LogAgeTracker {
+    pub(super) fn new(retention: Retention) -> RaftLogAgeTracker {
         let kept = match retention {
             Retention::Time(time) => time.max(RETENTION_MIN),
             Retention::Revisions(_) | Retention::Everything => RETENTION_MIN,
         };
         let samples = VecDeque::new();
-        LogAgeTracker {
+        RaftLogAgeTracker {
             retention: kept,
             samples,
         }
@@ -60,13 +60,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn raft_log_entries_are_kept_for_retention_period_and_at_least_five_minutes() {
+    fn raft_log_retention_follows_compaction_retention_with_five_minute_minimum() {
         for (retention, seconds) in [
             (Retention::Time(Duration::from_secs(1)), 300),
             (Retention::Revisions(7), 300),
             (Retention::Time(Duration::from_secs(600)), 600),
         ] {
-            let mut age = LogAgeTracker::new(retention);
+            let mut age = RaftLogAgeTracker::new(retention);
             // One entry and one sample per second.
             for now in 0..2_000_u64 {
                 let old = age.sample(Duration::from_secs(now), now);
@@ -78,8 +78,8 @@ mod tests {
     }
 
     #[test]
-    fn log_truncation_picks_newest_old_enough_index_despite_infrequent_samples() {
-        let mut age = LogAgeTracker::new(Retention::Revisions(7));
+    fn log_truncation_picks_the_latest_sampled_index_older_than_the_retention() {
+        let mut age = RaftLogAgeTracker::new(Retention::Revisions(7));
         let results = [0, 200, 290, 595, 600].map(|now| age.sample(Duration::from_secs(now), now));
         assert_eq!(results, [None, None, None, Some(290), None]);
     }

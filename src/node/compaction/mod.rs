@@ -7,13 +7,13 @@ mod log_age;
 mod schedule;
 pub(super) mod sweeper;
 
-use super::event::LoopEvent;
+use super::event::EventLoopInput;
 use super::{Node, NodeError};
 use crate::config::Retention;
 use crate::planted::{Bug, planted};
 use crate::platform::Clock;
 use crate::state::{ApplyError, Caller, Command, Op};
-use log_age::LogAgeTracker;
+use log_age::RaftLogAgeTracker;
 use schedule::CompactionSchedule;
 use std::time::Duration;
 use tokio::sync::oneshot;
@@ -42,13 +42,13 @@ impl AutoCompactor {
         let Some(mut schedule) = CompactionSchedule::new(retention, self.clock.mono()) else {
             return;
         };
-        let mut log_age = LogAgeTracker::new(retention);
+        let mut log_age = RaftLogAgeTracker::new(retention);
         loop {
             schedule.record_revision(self.revision());
             let applied = self.node.view().applied_index();
             if let Some(index) = log_age.sample(self.clock.mono(), applied) {
                 // If the event queue is full, a later request truncates these entries too.
-                let _ = self.node.submit(LoopEvent::TruncateLog(index));
+                let _ = self.node.submit(EventLoopInput::TruncateLog(index));
             }
             self.wait(schedule.sample_interval()).await;
             if self.node.check_leads().is_err() || planted(Bug::AutoCompactionB) {
@@ -58,7 +58,7 @@ impl AutoCompactor {
                 continue;
             };
             match self.compact(revision).await {
-                Ok(()) => schedule.done(self.clock.mono(), revision),
+                Ok(()) => schedule.record_compaction(self.clock.mono(), revision),
                 Err(reason) => {
                     let retry = schedule.sample_interval();
                     tracing::warn!(revision, %reason, ?retry, "automatic compaction failed; will retry");
@@ -107,7 +107,7 @@ impl Node {
     pub(crate) async fn await_compaction(&self, revision: i64) -> Result<(), NodeError> {
         loop {
             let (caller, done) = oneshot::channel();
-            match self.submit(LoopEvent::AwaitCompaction { revision, caller }) {
+            match self.submit(EventLoopInput::AwaitCompaction { revision, caller }) {
                 Ok(()) => return done.await.map_err(|_| NodeError::Stopped),
                 // The compaction has already been applied, so retry instead of rejecting the call.
                 Err(NodeError::TooManyRequests) => sleep(self.config().heartbeat).await,

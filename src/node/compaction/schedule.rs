@@ -25,13 +25,13 @@ const REVISION_MODE_INTERVAL: Duration = Duration::from_secs(300);
 /// 3. It calls [`CompactionSchedule::due`] to find out whether a compaction is due.
 #[derive(Debug)]
 pub(super) struct CompactionSchedule {
-    mode: CompactionScheduleMode,
+    mode: CompactionRetentionMode,
     /// Revision up to which the last automatic compaction removed history, or 0 if there has been no compaction yet.
     compacted: i64,
 }
 
 #[derive(Debug)]
-enum CompactionScheduleMode {
+enum CompactionRetentionMode {
     /// Retention by time. Compaction keeps every revision that was the current revision at some moment during the last
     /// `retention` period.
     Time {
@@ -55,13 +55,13 @@ impl CompactionSchedule {
     pub(super) fn new(retention: Retention, now: Duration) -> Option<CompactionSchedule> {
         let mode = match retention {
             Retention::Everything => return None,
-            Retention::Time(retention) => CompactionScheduleMode::Time {
+            Retention::Time(retention) => CompactionRetentionMode::Time {
                 retention,
                 samples: VecDeque::new(),
                 since: now,
                 wait: retention,
             },
-            Retention::Revisions(count) => CompactionScheduleMode::Count(count),
+            Retention::Revisions(count) => CompactionRetentionMode::Count(count),
         };
         Some(CompactionSchedule { mode, compacted: 0 })
     }
@@ -70,10 +70,10 @@ impl CompactionSchedule {
     /// retried after this interval.
     pub(super) fn sample_interval(&self) -> Duration {
         match &self.mode {
-            CompactionScheduleMode::Time { retention, .. } => {
+            CompactionRetentionMode::Time { retention, .. } => {
                 interval(*retention) / SAMPLES_PER_INTERVAL
             }
-            CompactionScheduleMode::Count(_) => REVISION_MODE_INTERVAL,
+            CompactionRetentionMode::Count(_) => REVISION_MODE_INTERVAL,
         }
     }
 
@@ -81,7 +81,7 @@ impl CompactionSchedule {
     /// sampling interval, before it sleeps for that interval.
     pub(super) fn record_revision(&mut self, revision: i64) {
         let pause = self.sample_interval();
-        if let CompactionScheduleMode::Time {
+        if let CompactionRetentionMode::Time {
             retention, samples, ..
         } = &mut self.mode
         {
@@ -99,7 +99,7 @@ impl CompactionSchedule {
     /// leader calls this method each time that the sampling interval has passed.
     pub(super) fn due(&mut self, now: Duration, newest: i64) -> Option<i64> {
         let revision = match &mut self.mode {
-            CompactionScheduleMode::Time {
+            CompactionRetentionMode::Time {
                 retention,
                 samples,
                 since,
@@ -112,7 +112,7 @@ impl CompactionSchedule {
                 *wait = interval(*retention);
                 oldest
             }
-            CompactionScheduleMode::Count(count) => newest.saturating_sub(*count),
+            CompactionRetentionMode::Count(count) => newest.saturating_sub(*count),
         };
         let revision = if planted(Bug::AutoCompactionA) {
             newest
@@ -124,9 +124,9 @@ impl CompactionSchedule {
 
     /// Records that the key history below `revision` has been compacted. Call it when an automatic compaction has
     /// succeeded, and also when another request had already compacted that history.
-    pub(super) fn done(&mut self, now: Duration, revision: i64) {
+    pub(super) fn record_compaction(&mut self, now: Duration, revision: i64) {
         self.compacted = revision;
-        if let CompactionScheduleMode::Time { since, .. } = &mut self.mode {
+        if let CompactionRetentionMode::Time { since, .. } = &mut self.mode {
             *since = now;
         }
     }
@@ -171,7 +171,7 @@ mod tests {
             if let Some(due) = schedule.due(now, revision(i64::from(at))) {
                 compacted.push((at, due));
                 if works(at) {
-                    schedule.done(now, due);
+                    schedule.record_compaction(now, due);
                 }
             }
         }
@@ -182,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn history_older_than_retention_is_compacted_each_interval() {
+    fn periodic_compaction_removes_history_older_than_the_retention_period() {
         let each_minute = |minute| 100 + minute;
         for (retention, minutes, expected) in [
             // One sample per minute. The sample of minute 0 is compacted at minute 10. At minute 20 the oldest sample
@@ -210,13 +210,13 @@ mod tests {
     }
 
     #[test]
-    fn failed_auto_compaction_is_retried_at_the_next_revision_sample() {
+    fn failed_auto_compaction_is_retried_after_one_sampling_interval() {
         let found = compactions(keep(10), 22, |m| 100 + m, |_| true, |at| at > 11);
         assert_eq!(found, [(10, 100), (11, 100), (12, 101), (22, 111)]);
     }
 
     #[test]
-    fn new_leader_compacts_using_revisions_it_recorded_as_follower() {
+    fn new_leader_compacts_based_on_revisions_sampled_while_it_was_follower() {
         let found = compactions(keep(10), 47, |m| 100 + m, |at| at >= 36, |_| true);
         assert_eq!(found, [(36, 125), (46, 135)]);
         // A member that has just started has no sample that is old enough.
@@ -225,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn revision_mode_compaction_keeps_the_configured_number_of_revisions() {
+    fn compaction_in_revision_mode_keeps_the_configured_number_of_revisions() {
         let each_minute = |minute| 1 + 10 * minute;
         let found = compactions(
             Retention::Revisions(60),

@@ -22,7 +22,7 @@ const ROWS_PER_SYNC: usize = if cfg!(simulated) { 24 } else { 10_000 };
 /// Removes the key versions that a compaction has made obsolete. The work is split into small steps that run in the
 /// background.
 #[derive(Default)]
-pub(in crate::node) struct CompactionSweeper {
+pub(in crate::node) struct CompactedVersionRemover {
     /// Revision of the latest compaction that is physically complete. A compaction is complete once all key versions
     /// that it made obsolete have been removed from the store.
     completed: i64,
@@ -41,20 +41,20 @@ pub(in crate::node) struct CompactionSweeper {
 
 /// Result of one step of the background compaction. It describes the changes that the event loop must write to the
 /// store.
-pub(in crate::node) struct CompactionSweepStep {
+pub(in crate::node) struct CompactionStepResult {
     /// Number of key versions that this compaction step examined or removed.
     pub(in crate::node) rows: usize,
     /// Whether this compaction step removes anything from the in-memory key index or from the store. The memory and the
     /// disk space of the removed data are not freed at once. They are freed when all readers have dropped the older
     /// state snapshots that still contain the data.
-    pub(in crate::node) frees: bool,
+    pub(in crate::node) removes_data: bool,
     /// Deletions of obsolete key versions, which the event loop must write to the store.
     pub(in crate::node) writes: Vec<StoreWrite>,
     /// Whether the store must be synced to disk after the deletions of this compaction step have been written.
     pub(in crate::node) sync: bool,
 }
 
-impl CompactionSweeper {
+impl CompactedVersionRemover {
     /// Whether a compaction is unfinished. That is the case if `state` has been compacted, but some of the key versions
     /// that the compaction made obsolete have not been removed yet.
     pub(in crate::node) fn has_work(&self, state: &State) -> bool {
@@ -72,15 +72,15 @@ impl CompactionSweeper {
     /// Restarts the background removal of compacted key versions from the beginning. Call it after installing a raft
     /// snapshot, because the snapshot replaces both the key index and the store.
     pub(in crate::node) fn reset(&mut self) {
-        *self = CompactionSweeper {
+        *self = CompactedVersionRemover {
             waiters: std::mem::take(&mut self.waiters),
-            ..CompactionSweeper::default()
+            ..CompactedVersionRemover::default()
         };
     }
 
     /// Performs one step of the background compaction. The step removes a limited number of obsolete key versions from
     /// the in-memory key index of `state`. It returns the deletions that the caller must write to the store.
-    pub(in crate::node) fn step(&mut self, state: &mut State) -> CompactionSweepStep {
+    pub(in crate::node) fn step(&mut self, state: &mut State) -> CompactionStepResult {
         // A version costs one unit in the index and one in the store.
         let limit = STEP_ROWS + 2 * std::mem::take(&mut self.written);
         let mut budget = limit;
@@ -102,9 +102,9 @@ impl CompactionSweeper {
         if sync || is_done {
             self.unsynced = 0;
         }
-        CompactionSweepStep {
+        CompactionStepResult {
             rows: limit - budget + writes.len(),
-            frees: has_removed || !writes.is_empty(),
+            removes_data: has_removed || !writes.is_empty(),
             writes,
             sync,
         }

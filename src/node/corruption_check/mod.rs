@@ -5,7 +5,7 @@
 //! The check compares state hashes (digests) that each member computes anyway while it applies entries. It therefore
 //! costs one small RPC per member and reads no data.
 
-use super::event::LoopEvent;
+use super::event::EventLoopInput;
 use super::{Node, NodeError, ReadView};
 use crate::config::CorruptionCheckConfig;
 use crate::node::peer::timeouts::PeerTimeouts;
@@ -25,7 +25,7 @@ pub struct CorruptionChecker {
 
 /// The responses that one corruption check has collected. Each response is a hash (digest) of one member's state. All
 /// hashes were computed at the same applied index.
-struct StateDigestReports {
+struct CorruptionCheckResponses {
     index: u64,
     /// State hash (digest) of each member that responded, keyed by member id. The map includes the hash of the local
     /// member.
@@ -109,19 +109,19 @@ impl CorruptionChecker {
                         continue;
                     };
                     match reports.status_of(self.node.member_id()) {
-                        CorruptionStatus::Consistent => return true,
-                        CorruptionStatus::Unknown => {
+                        CorruptionCheckResult::Consistent => return true,
+                        CorruptionCheckResult::Unknown => {
                             tracing::warn!(
                                 answered = reports.digests.len(),
                                 voters = reports.voters.len(),
                                 "not ready: waiting for a quorum to respond to the initial corruption check"
                             );
                         }
-                        CorruptionStatus::Diverged(others) => {
+                        CorruptionCheckResult::Diverged(others) => {
                             let index = reports.index;
                             // If the queue is full, the next iteration sends the event again. Once the member stops,
                             // the next barrier fails.
-                            let _ = self.node.submit(LoopEvent::Diverged { index, others });
+                            let _ = self.node.submit(EventLoopInput::Diverged { index, others });
                         }
                     }
                 }
@@ -139,7 +139,7 @@ impl CorruptionChecker {
     ///
     /// Each member has three election timeouts to accept the connection and to apply its log up to that index. Returns
     /// `None` if the local member no longer has its own hash for that index.
-    async fn collect_digests(&self, view: &ReadView) -> Option<StateDigestReports> {
+    async fn collect_digests(&self, view: &ReadView) -> Option<CorruptionCheckResponses> {
         let (own, index) = (self.node.member_id(), view.applied_index());
         let started = |(_, member): &(u64, &MemberRecord)| !member.name.is_empty();
         let others = view.state.members().filter(started);
@@ -164,7 +164,7 @@ impl CorruptionChecker {
                 digests.insert(id, digest);
             }
         }
-        Some(StateDigestReports {
+        Some(CorruptionCheckResponses {
             index,
             digests,
             voters,
@@ -189,7 +189,7 @@ impl CorruptionChecker {
 
 /// Result of a corruption check for one member.
 #[derive(Debug, PartialEq, Eq)]
-enum CorruptionStatus {
+enum CorruptionCheckResult {
     /// The checked member has the same state as a quorum of the voters.
     Consistent,
     /// The result is unknown, because too few voters responded to show whether the member's state is corrupt.
@@ -199,7 +199,7 @@ enum CorruptionStatus {
     Diverged(Vec<u64>),
 }
 
-impl StateDigestReports {
+impl CorruptionCheckResponses {
     fn is_majority(&self, voters: usize) -> bool {
         voters > self.voters.len() / 2
     }
@@ -250,19 +250,19 @@ impl StateDigestReports {
             .collect()
     }
 
-    fn status_of(&self, own: u64) -> CorruptionStatus {
+    fn status_of(&self, own: u64) -> CorruptionCheckResult {
         let digest = self.digests[&own];
         if self.is_majority(self.votes(digest)) {
-            return CorruptionStatus::Consistent;
+            return CorruptionCheckResult::Consistent;
         }
         let others = self.digests.iter();
         let others =
             others.filter(|(id, reported)| **reported != digest && self.voters.contains(id));
         let others: Vec<u64> = others.map(|(id, _)| *id).collect();
         if self.is_majority(self.voters.len() - others.len()) {
-            CorruptionStatus::Unknown
+            CorruptionCheckResult::Unknown
         } else {
-            CorruptionStatus::Diverged(others)
+            CorruptionCheckResult::Diverged(others)
         }
     }
 }
@@ -274,9 +274,9 @@ mod tests {
     /// Builds the responses of a corruption check for a test. `digests[0]` is the state hash that member 1 reports,
     /// `digests[1]` is the hash of member 2, and so on. A hash of 0 means that the member did not respond. The members
     /// with the ids 1 to `voters` are voters.
-    fn digest_reports(voters: u64, digests: &[u64]) -> StateDigestReports {
+    fn digest_reports(voters: u64, digests: &[u64]) -> CorruptionCheckResponses {
         let digests = (1..).zip(digests.iter().copied());
-        StateDigestReports {
+        CorruptionCheckResponses {
             index: 9,
             digests: digests.filter(|(_, digest)| *digest > 0).collect(),
             voters: (1..=voters).collect(),
@@ -284,7 +284,7 @@ mod tests {
     }
 
     #[test]
-    fn members_whose_state_hash_differs_from_quorum_are_suspected_corrupt() {
+    fn member_is_suspected_of_corruption_if_its_hash_differs_from_quorum() {
         for (voters, digests, suspects, is_inconclusive) in [
             (1, &[7][..], &[][..], false),
             (3, &[7, 7, 7], &[], false),
@@ -306,16 +306,16 @@ mod tests {
     }
 
     #[test]
-    fn startup_corruption_check_passes_if_quorum_agrees_and_fails_if_it_cannot() {
+    fn startup_corruption_check_passes_only_if_a_quorum_has_the_same_state() {
         for (voters, digests, status) in [
-            (1, &[7][..], CorruptionStatus::Consistent),
-            (3, &[7, 7, 0], CorruptionStatus::Consistent),
-            (3, &[7, 7, 8], CorruptionStatus::Consistent),
-            (3, &[7, 0, 0], CorruptionStatus::Unknown),
-            (3, &[7, 8, 0], CorruptionStatus::Unknown),
-            (3, &[7, 8, 8], CorruptionStatus::Diverged(vec![2, 3])),
-            (3, &[7, 8, 9], CorruptionStatus::Diverged(vec![2, 3])),
-            (2, &[7, 8], CorruptionStatus::Diverged(vec![2])),
+            (1, &[7][..], CorruptionCheckResult::Consistent),
+            (3, &[7, 7, 0], CorruptionCheckResult::Consistent),
+            (3, &[7, 7, 8], CorruptionCheckResult::Consistent),
+            (3, &[7, 0, 0], CorruptionCheckResult::Unknown),
+            (3, &[7, 8, 0], CorruptionCheckResult::Unknown),
+            (3, &[7, 8, 8], CorruptionCheckResult::Diverged(vec![2, 3])),
+            (3, &[7, 8, 9], CorruptionCheckResult::Diverged(vec![2, 3])),
+            (2, &[7, 8], CorruptionCheckResult::Diverged(vec![2])),
         ] {
             assert_eq!(
                 digest_reports(voters, digests).status_of(1),

@@ -1,7 +1,7 @@
 //! Defragments the store. The event loop does nothing else until the defragmentation has finished.
 
 use super::EventLoop;
-use crate::node::apply::ApplyResults;
+use crate::node::apply::AppliedBatchResults;
 use crate::node::failure::MemberError;
 use crate::platform::{blocking, charge_rows};
 
@@ -38,10 +38,10 @@ impl EventLoop {
     /// each step that makes large values unnecessary.
     async fn defragment_once(&mut self) -> Result<bool, MemberError> {
         self.applier.sync_store().await?;
-        self.publish(ApplyResults::republish()).await?;
+        self.publish(AppliedBatchResults::republish()).await?;
         charge_rows(self.raft.raft.id, self.applier.state.key_count()).await;
         let succeeded = self.applier.defragment().await?;
-        self.publish(ApplyResults::republish()).await?;
+        self.publish(AppliedBatchResults::republish()).await?;
         blocking(|| self.applier.storage.truncate_blob_file())?;
         Ok(succeeded)
     }

@@ -2,7 +2,7 @@
 //! checks that a membership change is safe before appending it to the log.
 
 use super::EventLoop;
-use crate::node::conf_change::{ProposalAcceptance, ProposalRejection, conf_change};
+use crate::node::conf_change::{ProposalAppendOutcome, ProposalRejection, conf_change};
 use crate::node::failure::MemberError;
 use crate::observer::ObservedEvent;
 use crate::planted::{Bug, planted};
@@ -24,21 +24,21 @@ impl EventLoop {
     /// Appends a membership change to the leader's log. The change is not appended if an earlier membership change is
     /// still pending. It is also not appended if it is unsafe, either because some members are unreachable or because
     /// the learner to be promoted is too far behind.
-    pub(super) fn append_membership_change(&mut self, entry: &Bytes) -> ProposalAcceptance {
+    pub(super) fn append_membership_change(&mut self, entry: &Bytes) -> ProposalAppendOutcome {
         let command = entry::decode(entry).expect("only decodable entries are proposed");
         let change = conf_change(&command.op).expect("the caller passes only membership changes");
         // Raft would replace a second pending change with an empty entry. A removed leader must not accept further
         // changes.
         let is_removed = self.applier.state.is_removed(self.raft.raft.id);
         if is_removed || self.raft.raft.has_pending_conf() {
-            return ProposalAcceptance::Dropped;
+            return ProposalAppendOutcome::Dropped;
         }
         // An unauthorised caller must get the permission error from apply, and learn nothing about the members' health.
         let state = &self.applier.state;
         if state.permit(&command.caller, &command.op).is_ok()
             && let Some(rejection) = self.rejection_reason(&command.op)
         {
-            return ProposalAcceptance::Rejected(rejection);
+            return ProposalAppendOutcome::Rejected(rejection);
         }
         let change = ConfChangeV2 {
             context: entry.clone(),
@@ -55,8 +55,8 @@ impl EventLoop {
         message.from = self.raft.raft.id;
         message.set_entries(vec![entry].into());
         match self.raft.step(message) {
-            Ok(()) => ProposalAcceptance::Accepted,
-            Err(_) => ProposalAcceptance::Dropped,
+            Ok(()) => ProposalAppendOutcome::Accepted,
+            Err(_) => ProposalAppendOutcome::Dropped,
         }
     }
 

@@ -9,10 +9,10 @@ mod sweep;
 
 pub(super) use propose::APPEND_BYTES_MAX;
 
-use super::apply::{Applier, ApplyResults};
+use super::apply::{AppliedBatchResults, LogEntryApplier};
 use super::barriers::ReadIndexBatcher;
-use super::compaction::sweeper::CompactionSweeper;
-use super::event::{ForwardedProposal, LoopEvent};
+use super::compaction::sweeper::CompactedVersionRemover;
+use super::event::{EventLoopInput, ForwardedProposal};
 use super::failure::MemberError;
 use super::lease::LeaseExpirer;
 use super::log::RaftLogStore;
@@ -42,7 +42,7 @@ const EVENTS_PER_WAKE_MAX: usize = 512;
 
 pub(super) struct EventLoop {
     pub(super) raft: RawNode<RaftLogStore>,
-    pub(super) applier: Applier,
+    pub(super) applier: LogEntryApplier,
     pub(super) proposals: ProposalTracker,
     pub(super) barriers: ReadIndexBatcher,
     pub(super) inbox: SnapshotInbox,
@@ -52,7 +52,7 @@ pub(super) struct EventLoop {
     pub(super) lease_keeper: LeaseExpirer,
     pub(super) version_keeper: ClusterVersionUpgrader,
     pub(super) watches: Arc<OpenWatches>,
-    pub(super) queue: mpsc::Receiver<LoopEvent>,
+    pub(super) queue: mpsc::Receiver<EventLoopInput>,
     pub(super) stop: watch::Receiver<bool>,
     pub(super) observer: Arc<dyn Observer>,
     pub(super) view: WatchedValueSetter<Arc<ReadView>>,
@@ -73,13 +73,13 @@ pub(super) struct EventLoop {
     pub(super) ticks_since_removal: u32,
     /// Work that must wait until the current `Ready` has been processed. It is of two kinds: calls into raft, and
     /// maintenance of the store, such as defragmentation.
-    pub(super) deferred: DeferredWork,
+    pub(super) deferred: WorkAfterRaftReady,
 }
 
 /// Work that the event loop postpones until it has processed the current `Ready`. The work has to wait because raft
 /// must not be called between `ready` and `advance`.
 #[derive(Default)]
-pub(super) struct DeferredWork {
+pub(super) struct WorkAfterRaftReady {
     /// Ids of the peers to which messages could not be sent.
     unreachable: BTreeSet<u64>,
     /// Ids of the peers to which a snapshot could not be sent.
@@ -93,7 +93,7 @@ pub(super) struct DeferredWork {
     /// requested.
     truncate_up_to: Option<u64>,
     /// Background removal of the key versions that compactions made obsolete.
-    sweeper: CompactionSweeper,
+    sweeper: CompactedVersionRemover,
 }
 
 impl EventLoop {
@@ -114,7 +114,7 @@ impl EventLoop {
             self.wait(&mut events).await;
             self.check_readers()?;
             for event in events.drain(..) {
-                if let LoopEvent::Stop = event {
+                if let EventLoopInput::Stop = event {
                     // With the applied index on disk, the next start can serve local reads without a quorum.
                     return self.applier.sync_store().await;
                 }
@@ -137,15 +137,15 @@ impl EventLoop {
 
     /// Waits for the next events and adds them to `events`. Does not wait if raft has work to do, or if old key
     /// versions from a compaction still have to be removed.
-    async fn wait(&mut self, events: &mut Vec<LoopEvent>) {
+    async fn wait(&mut self, events: &mut Vec<EventLoopInput>) {
         let busy = self.raft.has_ready() || self.is_sweeping();
         tokio::select! {
             biased;
             // A dropped sender counts as a stop, because no stop signal could ever arrive.
-            _ = self.stop.wait_for(|stop| *stop) => events.push(LoopEvent::Stop),
+            _ = self.stop.wait_for(|stop| *stop) => events.push(EventLoopInput::Stop),
             // The caller checks for the storage failure.
             () = self.applier.storage.failed() => {}
-            () = self.ticker.tick() => events.push(LoopEvent::Tick),
+            () = self.ticker.tick() => events.push(EventLoopInput::Tick),
             _ = self.queue.recv_many(events, EVENTS_PER_WAKE_MAX) => {}
             () = tokio::task::yield_now(), if busy => {}
         }
@@ -156,29 +156,29 @@ impl EventLoop {
         }
     }
 
-    fn handle_event(&mut self, event: LoopEvent) -> Result<(), MemberError> {
+    fn handle_event(&mut self, event: EventLoopInput) -> Result<(), MemberError> {
         match event {
-            LoopEvent::Tick => self.tick()?,
-            LoopEvent::Messages(messages) => {
+            EventLoopInput::Tick => self.tick()?,
+            EventLoopInput::Messages(messages) => {
                 for message in messages {
                     self.step(message)?;
                 }
             }
-            LoopEvent::Unreachable(peer) => {
+            EventLoopInput::Unreachable(peer) => {
                 self.peers.mark_unreachable(peer);
                 self.raft.report_unreachable(peer);
             }
-            LoopEvent::Propose(proposal) => self.proposals.add(proposal),
-            LoopEvent::PeerDiscovered { id, url } => self.peers.add_unknown_peer(id, &url),
-            LoopEvent::Removed => return Err(MemberError::Removed),
-            LoopEvent::Outdated(cluster) => {
+            EventLoopInput::Propose(proposal) => self.proposals.add(proposal),
+            EventLoopInput::PeerDiscovered { id, url } => self.peers.add_unknown_peer(id, &url),
+            EventLoopInput::Removed => return Err(MemberError::Removed),
+            EventLoopInput::Outdated(cluster) => {
                 let own = self.applier.version;
                 return Err(MemberError::Outdated { own, cluster });
             }
-            LoopEvent::Diverged { index, others } => {
+            EventLoopInput::Diverged { index, others } => {
                 return Err(MemberError::Apart { index, others });
             }
-            LoopEvent::NotAppended {
+            EventLoopInput::NotAppended {
                 request_id,
                 term,
                 rejection,
@@ -186,17 +186,21 @@ impl EventLoop {
                 None => self.proposals.mark_dropped(request_id, term),
                 Some(rejection) => self.proposals.reject(request_id, rejection),
             },
-            LoopEvent::Forwarded(forwarded) => self.forwarded.extend(forwarded),
-            LoopEvent::ReadIndex(caller) => self.barriers.join(caller),
-            LoopEvent::SnapshotPart { part, answer } => self.receive_snapshot_part(part, answer)?,
-            LoopEvent::SnapshotSent { to, id, complete } => self.snapshot_sent(to, id, complete),
-            LoopEvent::MoveLeader(to) => {
+            EventLoopInput::Forwarded(forwarded) => self.forwarded.extend(forwarded),
+            EventLoopInput::ReadIndex(caller) => self.barriers.join(caller),
+            EventLoopInput::SnapshotPart { part, answer } => {
+                self.receive_snapshot_part(part, answer)?
+            }
+            EventLoopInput::SnapshotSent { to, id, complete } => {
+                self.snapshot_sent(to, id, complete)
+            }
+            EventLoopInput::MoveLeader(to) => {
                 // A follower would forward the transfer to a leader that did not receive the request.
                 if self.raft.raft.state == StateRole::Leader {
                     self.raft.transfer_leader(to);
                 }
             }
-            LoopEvent::HandOver(caller) => {
+            EventLoopInput::HandOver(caller) => {
                 let successor = self.best_transferee();
                 if let Some(id) = successor {
                     self.raft.transfer_leader(id);
@@ -204,20 +208,22 @@ impl EventLoop {
                 // The caller may have been dropped.
                 let _ = caller.send(successor.is_some());
             }
-            LoopEvent::Defragment(caller) => self.deferred.defragment.push(caller),
-            LoopEvent::TruncateLog(index) => self.deferred.truncate_up_to = Some(index),
-            LoopEvent::AwaitCompaction { revision, caller } => {
+            EventLoopInput::Defragment(caller) => self.deferred.defragment.push(caller),
+            EventLoopInput::TruncateLog(index) => self.deferred.truncate_up_to = Some(index),
+            EventLoopInput::AwaitCompaction { revision, caller } => {
                 self.deferred.sweeper.add_waiter(revision, caller);
             }
-            LoopEvent::Backup(caller) => {
+            EventLoopInput::Backup(caller) => {
                 let snapshot = self.applier.storage.snapshot()?;
                 // The caller may have been dropped.
                 let _ = caller.send((self.applier.state.clone(), snapshot));
             }
             #[cfg(simulated)]
-            LoopEvent::CompareDerived => self.applier.compare_derived(self.observer.as_ref())?,
+            EventLoopInput::CompareStateWithStore => {
+                self.applier.compare_derived(self.observer.as_ref())?
+            }
             // `run` handles this event itself.
-            LoopEvent::Stop => {}
+            EventLoopInput::Stop => {}
         }
         Ok(())
     }
@@ -362,14 +368,14 @@ impl EventLoop {
             .count_written(&self.applier.state, rows);
         charge_rows(self.raft.raft.id, rows).await;
         self.apply_conf_changes(&results.conf_changes)?;
-        if cfg!(simulated) && results.members_decided {
+        if cfg!(simulated) && results.includes_membership_change {
             self.check_raft_membership();
         }
         // Publish before responding, so that a caller sees its own write in every later view.
         self.publish(results).await
     }
 
-    async fn publish(&mut self, results: ApplyResults) -> Result<(), MemberError> {
+    async fn publish(&mut self, results: AppliedBatchResults) -> Result<(), MemberError> {
         if !results.applied {
             return Ok(());
         }

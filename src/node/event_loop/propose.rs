@@ -1,7 +1,7 @@
 //! Passes pending proposals to raft, or forwards them to the leader.
 
 use super::EventLoop;
-use crate::node::conf_change::{ProposalAcceptance, ProposalRejection};
+use crate::node::conf_change::{ProposalAppendOutcome, ProposalRejection};
 use crate::node::event::ForwardedProposal;
 use crate::node::versions::needs_newer_cluster;
 use crate::planted::{Bug, planted};
@@ -22,7 +22,7 @@ impl EventLoop {
             return;
         }
         for ForwardedProposal { answer, .. } in self.forwarded.drain(..) {
-            let _ = answer.send(ProposalAcceptance::Dropped);
+            let _ = answer.send(ProposalAppendOutcome::Dropped);
         }
         let leader = self.raft.raft.leader_id;
         if leader != INVALID_ID {
@@ -41,7 +41,7 @@ impl EventLoop {
             if needs_newer_cluster(proposal.required_version, &self.applier.state) {
                 self.report_append_result(
                     origin,
-                    ProposalAcceptance::Rejected(ProposalRejection::OlderMembers),
+                    ProposalAppendOutcome::Rejected(ProposalRejection::OlderMembers),
                     term,
                 );
             } else {
@@ -57,7 +57,7 @@ impl EventLoop {
         } in std::mem::take(&mut self.forwarded)
         {
             if expected == term && needs_newer_cluster(required_version, &self.applier.state) {
-                let _ = answer.send(ProposalAcceptance::Rejected(
+                let _ = answer.send(ProposalAppendOutcome::Rejected(
                     ProposalRejection::OlderMembers,
                 ));
             } else if expected == term || planted(Bug::ForwardedInAnyTerm) {
@@ -69,7 +69,7 @@ impl EventLoop {
                     term,
                 );
             } else {
-                let _ = answer.send(ProposalAcceptance::Dropped);
+                let _ = answer.send(ProposalAppendOutcome::Dropped);
             }
         }
         self.append_batch(batch, term);
@@ -110,8 +110,8 @@ impl EventLoop {
         message.set_entries(batch.entries.into());
         // Raft drops the whole batch if too much is uncommitted, so none of it was appended.
         let appended = match self.raft.step(message) {
-            Ok(()) => ProposalAcceptance::Accepted,
-            Err(_) => ProposalAcceptance::Dropped,
+            Ok(()) => ProposalAppendOutcome::Accepted,
+            Err(_) => ProposalAppendOutcome::Dropped,
         };
         for origin in batch.origins {
             self.report_append_result(origin, appended, term);
@@ -122,15 +122,15 @@ impl EventLoop {
     fn report_append_result(
         &mut self,
         origin: ProposalOrigin,
-        appended: ProposalAcceptance,
+        appended: ProposalAppendOutcome,
         term: u64,
     ) {
         match (origin, appended) {
-            (ProposalOrigin::Local(_), ProposalAcceptance::Accepted) => {}
-            (ProposalOrigin::Local(request_id), ProposalAcceptance::Dropped) => {
+            (ProposalOrigin::Local(_), ProposalAppendOutcome::Accepted) => {}
+            (ProposalOrigin::Local(request_id), ProposalAppendOutcome::Dropped) => {
                 self.proposals.mark_dropped(request_id, term)
             }
-            (ProposalOrigin::Local(request_id), ProposalAcceptance::Rejected(hindrance)) => {
+            (ProposalOrigin::Local(request_id), ProposalAppendOutcome::Rejected(hindrance)) => {
                 self.proposals.reject(request_id, hindrance);
             }
             (ProposalOrigin::Peer(answer), appended) => {
@@ -154,5 +154,5 @@ enum ProposalOrigin {
     /// The proposal comes from a request that this member handles itself. The value is the request id.
     Local(u64),
     /// The proposal was forwarded by a peer. The peer waits on this channel to learn whether the proposal was appended.
-    Peer(oneshot::Sender<ProposalAcceptance>),
+    Peer(oneshot::Sender<ProposalAppendOutcome>),
 }

@@ -2,7 +2,7 @@
 //! raft batches.
 
 use super::EventLoop;
-use crate::node::apply::ApplyResults;
+use crate::node::apply::AppliedBatchResults;
 use crate::node::failure::MemberError;
 use crate::platform::charge_rows;
 
@@ -21,10 +21,10 @@ impl EventLoop {
             self.applier
                 .remove_versions(&step.writes, step.sync)
                 .await?;
-            if step.frees {
+            if step.removes_data {
                 // The published view pins the removed data. Release it after each step, because freeing it all at once
                 // would stall the loop.
-                self.publish(ApplyResults::republish()).await?;
+                self.publish(AppliedBatchResults::republish()).await?;
             }
         }
         self.deferred.sweeper.notify_waiters();

@@ -164,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn lease_checkpoint_sets_deadline_only_on_members_that_missed_the_renewal() {
+    fn lease_checkpoint_sets_the_deadline_only_if_the_member_has_none() {
         let mut deadlines = LeaseDeadlines::default();
         deadlines.applied(seconds(0), 7, record(100, 0, 1));
         deadlines.applied(seconds(50), 7, record(100, 60, 1));

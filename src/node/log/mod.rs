@@ -4,7 +4,7 @@
 //! event loop checks [`RaftLogStore::take_failure`] before it acts on raft's next output, and stops if there was a failure.
 
 use super::snapshot::offers::SnapshotOffers;
-use crate::storage::{LoadedStore, LogSize, Storage, StorageError};
+use crate::storage::{LoadedStore, RaftLogSizeTracker, Storage, StorageError};
 use protobuf::Message as _;
 use raft::eraftpb::{ConfState, Entry, HardState, Snapshot, SnapshotMetadata};
 use raft::{GetEntriesContext, RaftState};
@@ -49,7 +49,7 @@ pub(super) struct RaftLogStore {
     /// entry of the log.
     terms: Vec<(u64, u64)>,
     tail: LogTailCache,
-    size: LogSize,
+    size: RaftLogSizeTracker,
     /// Number of applied entries that may accumulate in the log before old entries are removed (`--snapshot-count`).
     snapshot_count: u64,
     /// Log index up to which applied entries are removed at the next truncation. They are removed even if the log holds
@@ -249,7 +249,7 @@ impl RaftLogStore {
         self.last_index = snapshot.index;
         self.terms = vec![(snapshot.index, snapshot.term)];
         self.tail = LogTailCache::default();
-        self.size = LogSize::default();
+        self.size = RaftLogSizeTracker::default();
         self.conf_state = snapshot.get_conf_state().clone();
     }
 

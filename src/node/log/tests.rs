@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::state::{MemberRecord, Version};
-use crate::storage::{Durability, StoreIdentity};
+use crate::storage::{CommitDurability, ExpectedStoreIdentity};
 use raft::Storage as _;
 use redb::backends::InMemoryBackend;
 
@@ -17,7 +17,7 @@ fn entries(indexes: std::ops::RangeInclusive<u64>, term: u64, size: usize) -> Ve
 }
 
 fn log() -> RaftLogStore {
-    let identity = StoreIdentity {
+    let identity = ExpectedStoreIdentity {
         version: Version::OLDEST,
         cluster_id: 1,
         member_id: 1,
@@ -37,7 +37,7 @@ fn log() -> RaftLogStore {
 }
 
 fn append(log: &mut RaftLogStore, new: Vec<Entry>) {
-    let transaction = log.storage.begin(Durability::Deferred).unwrap();
+    let transaction = log.storage.begin(CommitDurability::Deferred).unwrap();
     transaction.tables().append(&new, log.last_index).unwrap();
     transaction.commit().unwrap();
     log.appended(new);
@@ -102,7 +102,7 @@ fn conflicting_entries_replace_the_log_suffix() {
 /// the index range of the removed entries.
 fn truncate(log: &mut RaftLogStore, applied: u64) -> Option<Range<u64>> {
     let (removed, term) = log.truncatable(applied, false)?;
-    let transaction = log.storage.begin(Durability::Deferred).unwrap();
+    let transaction = log.storage.begin(CommitDurability::Deferred).unwrap();
     transaction
         .tables()
         .truncate(removed.clone(), term)
@@ -113,7 +113,7 @@ fn truncate(log: &mut RaftLogStore, applied: u64) -> Option<Range<u64>> {
 }
 
 #[test]
-fn log_is_truncated_after_snapshot_count_entries_and_keeps_half_as_many() {
+fn log_truncation_keeps_half_of_the_configured_snapshot_count() {
     let mut log = log();
     append(&mut log, entries(1..=30, 1, 10));
     assert_eq!(truncate(&mut log, 10), None);
@@ -126,7 +126,7 @@ fn log_is_truncated_after_snapshot_count_entries_and_keeps_half_as_many() {
 }
 
 #[test]
-fn truncated_entries_are_reported_as_compacted_but_last_term_is_kept() {
+fn truncation_keeps_only_the_term_of_the_last_removed_entry() {
     let mut log = log();
     append(&mut log, entries(1..=4, 1, 10));
     append(&mut log, entries(5..=5, 2, 10));
@@ -163,7 +163,7 @@ fn fully_truncated_log_accepts_new_entries() {
 }
 
 #[test]
-fn explicitly_requested_log_truncation_ignores_snapshot_count() {
+fn log_is_truncated_on_request_before_the_entry_limit_is_reached() {
     let mut log = log();
     append(&mut log, entries(1..=30, 1, 10));
     assert_eq!(truncate(&mut log, 4), None);
@@ -178,7 +178,7 @@ fn explicitly_requested_log_truncation_ignores_snapshot_count() {
 }
 
 #[test]
-fn log_of_large_entries_is_truncated_by_size() {
+fn log_is_truncated_when_its_entries_exceed_the_size_limit() {
     let mut log = log();
     log.snapshot_count = 10_000;
     let megabytes = SIZE_LIMIT_MIN_BYTES >> 20;
@@ -205,7 +205,7 @@ fn large_log_truncation_is_split_into_batches() {
 }
 
 #[test]
-fn store_failure_is_recorded_instead_of_returned_to_raft() {
+fn log_read_error_is_hidden_from_raft_and_saved_for_the_event_loop() {
     let mut log = log();
     append(&mut log, entries(1..=3, 1, 10));
     // Pretend that the log has an entry that is missing from the store.

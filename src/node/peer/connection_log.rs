@@ -11,7 +11,7 @@ use tonic::Status;
 const REASONS_MAX: usize = 8;
 
 #[derive(Default)]
-pub(super) struct PeerConnectionLog {
+pub(super) struct PeerConnectionLogger {
     /// The failure reasons that have already been logged since this member was last connected to the peer.
     logged: BTreeSet<String>,
     /// Whether the peer is rejecting this member's messages. While this is true, a successful connection to the peer is
@@ -19,7 +19,7 @@ pub(super) struct PeerConnectionLog {
     is_rejected: bool,
 }
 
-impl PeerConnectionLog {
+impl PeerConnectionLogger {
     pub(super) fn connected(&mut self, peer: &str) {
         if !self.is_rejected {
             tracing::info!(peer, "connected");
@@ -75,12 +75,12 @@ pub(super) fn error_chain(status: &Status) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::{CLUSTER_ID_MISMATCH, PeerConnectionLog};
+    use super::{CLUSTER_ID_MISMATCH, PeerConnectionLogger};
     use tonic::Status;
 
     #[test]
-    fn each_peer_connection_failure_is_logged_once_until_reconnected() {
-        let mut log = PeerConnectionLog::default();
+    fn each_peer_failure_reason_is_logged_once_per_outage() {
+        let mut log = PeerConnectionLogger::default();
         for _ in 0..3 {
             log.unreachable("n2", "refused".to_owned());
             log.unreachable("n2", "timed out".to_owned());
@@ -91,8 +91,8 @@ mod tests {
     }
 
     #[test]
-    fn reconnecting_to_a_rejecting_peer_does_not_repeat_the_warning() {
-        let mut log = PeerConnectionLog::default();
+    fn peer_that_keeps_rejecting_this_member_causes_only_one_warning() {
+        let mut log = PeerConnectionLogger::default();
         for _ in 0..3 {
             log.connected("n2");
             log.ended(

@@ -15,10 +15,12 @@ mod stream;
 pub(in crate::node) mod timeouts;
 
 use crate::config::Config;
-use crate::message_hooks::{self, MessageFate, MessageInfo, ObservedMessageId, PeerRpcId};
+use crate::message_hooks::{
+    self, MessageFate, MessageInfo, RaftMessageRpcId, TrackedRaftMessageId,
+};
 use crate::metrics::{MemberMetrics, PeerMetrics};
-use crate::node::conf_change::ProposalAcceptance;
-use crate::node::event::LoopEvent;
+use crate::node::conf_change::ProposalAppendOutcome;
+use crate::node::event::EventLoopInput;
 use crate::node::handle::SharedNodeState;
 use crate::node::proposal::OutgoingProposal;
 use crate::node::snapshot::offers::SnapshotOffer;
@@ -31,12 +33,12 @@ use crate::state::{MemberRecord, Version};
 use lane::PeerConnectionKind;
 use message_info::summarise_message;
 use raft::eraftpb::{Message, MessageType};
-use repeated_append::{RepeatedAppendFilter, entry_bytes};
+use repeated_append::{RepeatedMsgAppendFilter, entry_bytes};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
-use stream::{FRAME_BYTES_SOFT_MAX, NO_VERSION, PeerStream, encode};
+use stream::{FRAME_BYTES_SOFT_MAX, NO_VERSION, PeerStreamSender, encode};
 use timeouts::PeerTimeouts;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
@@ -44,7 +46,7 @@ use tokio::time::Instant;
 
 /// Maximum number of raft messages in the send queue of one connection to a peer. It is twice the number of
 /// unacknowledged append messages that raft allows per follower.
-const MAILBOX_MESSAGES_MAX: usize = 1024;
+const SEND_QUEUE_MESSAGES_MAX: usize = 1024;
 
 /// Number of bytes sent to one peer within one raft tick at which this member opens a separate heartbeat connection to
 /// that peer.
@@ -59,7 +61,7 @@ pub(in crate::node) struct PeerTransport {
     /// This member's peer URL.
     own_url: String,
     links: BTreeMap<u64, PeerConnectionState>,
-    events: mpsc::Sender<LoopEvent>,
+    events: mpsc::Sender<EventLoopInput>,
     clock: Clock,
     metrics: Arc<MemberMetrics>,
     /// This member's version.
@@ -78,7 +80,7 @@ struct PeerConnectionState {
     heartbeats: Option<PeerOutbox>,
     /// Bytes of log entries sent to the peer since the last tick.
     tick_bytes: usize,
-    appends: RepeatedAppendFilter,
+    appends: RepeatedMsgAppendFilter,
     /// Send time of the oldest unanswered heartbeat.
     heartbeat_sent_at: Option<Duration>,
     /// Task of the snapshot transfer in progress, if any.
@@ -89,7 +91,7 @@ struct PeerConnectionState {
 
 /// The sending end of one peer connection. Dropping it ends the connection's task.
 struct PeerOutbox {
-    mailbox: mpsc::Sender<(Message, ObservedMessageId)>,
+    mailbox: mpsc::Sender<(Message, TrackedRaftMessageId)>,
     channel: Channel,
     /// Gatehouse version that the peer reported when this connection was opened, encoded as a number. The value is
     /// [`NO_VERSION`] while the peer is disconnected.
@@ -101,7 +103,7 @@ impl PeerTransport {
     pub(in crate::node) fn new(
         config: &Config,
         tls: Option<ClientTls>,
-        events: mpsc::Sender<LoopEvent>,
+        events: mpsc::Sender<EventLoopInput>,
         clock: &Clock,
         common: &SharedNodeState,
     ) -> PeerTransport {
@@ -187,7 +189,7 @@ impl PeerTransport {
             main: self.spawn_stream(id, &addresses, PeerConnectionKind::Main, &metrics),
             heartbeats: None,
             tick_bytes: 0,
-            appends: RepeatedAppendFilter::default(),
+            appends: RepeatedMsgAppendFilter::default(),
             addresses,
             metrics,
             heartbeat_sent_at: None,
@@ -229,9 +231,9 @@ impl PeerTransport {
     ) -> PeerOutbox {
         let peer_name = format!("{id:x} ({})", addresses.join(", "));
         let channel = self.timeouts.channel(addresses.to_vec(), self.tls.clone());
-        let (mailbox, outgoing) = mpsc::channel(MAILBOX_MESSAGES_MAX);
+        let (mailbox, outgoing) = mpsc::channel(SEND_QUEUE_MESSAGES_MAX);
         let version = Arc::new(AtomicU32::new(NO_VERSION));
-        let stream = PeerStream {
+        let stream = PeerStreamSender {
             cluster_id: self.cluster_id,
             member_id: self.member_id,
             own_url: self.own_url.clone(),
@@ -243,7 +245,7 @@ impl PeerTransport {
             mailbox: outgoing,
             events: self.events.clone(),
             metrics: Arc::clone(metrics),
-            stream: message_hooks::ObservedStream::default(),
+            stream: message_hooks::TrackedRaftMessageStream::default(),
             version: self.version,
             peer_version: Arc::clone(&version),
             cluster_version: Arc::clone(&self.cluster_version),
@@ -289,7 +291,7 @@ impl PeerTransport {
     pub(in crate::node) fn mark_unreachable(&mut self, id: u64) {
         if let Some(link) = self.links.get_mut(&id) {
             link.silent_ticks = u32::MAX;
-            link.appends = RepeatedAppendFilter::default();
+            link.appends = RepeatedMsgAppendFilter::default();
             link.heartbeat_sent_at = None;
         }
     }
@@ -339,7 +341,7 @@ impl PeerTransport {
                 MessageFate::Twice(delay) => link.send_later(message.clone(), message_id, delay),
             }
             if link
-                .mailbox(&message)
+                .send_queue(&message)
                 .try_send((message, message_id))
                 .is_err()
             {
@@ -352,7 +354,7 @@ impl PeerTransport {
     }
 
     /// Starts a snapshot transfer to the receiver of `message`, replacing any transfer in progress to that peer. When
-    /// the transfer ends, the event loop receives one [`LoopEvent::SnapshotSent`]. Returns false if the peer is
+    /// the transfer ends, the event loop receives one [`EventLoopInput::SnapshotSent`]. Returns false if the peer is
     /// unknown.
     pub(in crate::node) fn send_snapshot(
         &mut self,
@@ -366,7 +368,7 @@ impl PeerTransport {
         };
         let (id, index) = (offer.id, offer.index());
         message_hooks::sent(MessageFate::Sent, || summarise_message(message))
-            .sent_as_rpc(to, PeerRpcId::Snapshot(id));
+            .sent_as_rpc(to, RaftMessageRpcId::Snapshot(id));
         let transfer = SnapshotTransfer {
             cluster_id: self.cluster_id,
             member_id: self.member_id,
@@ -386,13 +388,13 @@ impl PeerTransport {
             let complete = outcome.is_ok();
             // Fails only when the member has stopped.
             let _ = events
-                .send(LoopEvent::SnapshotSent { to, id, complete })
+                .send(EventLoopInput::SnapshotSent { to, id, complete })
                 .await;
         }));
         true
     }
 
-    /// Aborts all snapshot transfers. The event loop receives no [`LoopEvent::SnapshotSent`] for them.
+    /// Aborts all snapshot transfers. The event loop receives no [`EventLoopInput::SnapshotSent`] for them.
     pub(in crate::node) fn end_transfers(&mut self) {
         self.links
             .values_mut()
@@ -402,7 +404,7 @@ impl PeerTransport {
     /// Forwards `proposals` to `leader`. The leader may append them to its log only if its current term is `term`.
     ///
     /// For each proposal that the leader has definitely not appended, the event loop receives a
-    /// [`LoopEvent::NotAppended`]. In all other cases no event is sent, even if the leader's response is lost. This
+    /// [`EventLoopInput::NotAppended`]. In all other cases no event is sent, even if the leader's response is lost. This
     /// member then learns the outcome from the log entries that it applies.
     pub(in crate::node) fn forward(
         &mut self,
@@ -446,7 +448,7 @@ impl PeerTransport {
             commit: 0,
         });
         if let Some(first) = proposals.first() {
-            message_id.sent_as_rpc(leader, PeerRpcId::Proposal(first.request_id));
+            message_id.sent_as_rpc(leader, RaftMessageRpcId::Proposal(first.request_id));
         }
         tokio::spawn(async move {
             match fate {
@@ -468,23 +470,26 @@ impl PeerTransport {
             if let Some(last) = proposals.iter().map(|queued| queued.deadline).max() {
                 request.set_timeout(last.saturating_duration_since(Instant::now()));
             }
-            let appended: Vec<ProposalAcceptance> = match client.propose(request).await {
+            let appended: Vec<ProposalAppendOutcome> = match client.propose(request).await {
                 Ok(response) => {
                     let entries = response.into_inner().entries;
-                    entries.into_iter().map(ProposalAcceptance::from).collect()
+                    entries
+                        .into_iter()
+                        .map(ProposalAppendOutcome::from)
+                        .collect()
                 }
                 Err(status) if is_unsent(&status) => {
-                    vec![ProposalAcceptance::Dropped; proposals.len()]
+                    vec![ProposalAppendOutcome::Dropped; proposals.len()]
                 }
                 Err(_) => return,
             };
             for (proposal, appended) in proposals.iter().zip(appended) {
                 let rejection = match appended {
-                    ProposalAcceptance::Accepted => continue,
-                    ProposalAcceptance::Dropped => None,
-                    ProposalAcceptance::Rejected(rejection) => Some(rejection),
+                    ProposalAppendOutcome::Accepted => continue,
+                    ProposalAppendOutcome::Dropped => None,
+                    ProposalAppendOutcome::Rejected(rejection) => Some(rejection),
                 };
-                let event = LoopEvent::NotAppended {
+                let event = EventLoopInput::NotAppended {
                     request_id: proposal.request_id,
                     term,
                     rejection,
@@ -500,7 +505,7 @@ impl PeerConnectionState {
     /// Returns the send queue into which `message` must be put. The heartbeat connection and the main connection each
     /// have their own queue. While the heartbeat connection is down, all messages go to the queue of the main
     /// connection.
-    fn mailbox(&self, message: &Message) -> &mpsc::Sender<(Message, ObservedMessageId)> {
+    fn send_queue(&self, message: &Message) -> &mpsc::Sender<(Message, TrackedRaftMessageId)> {
         let is_usable = |outbox: &&PeerOutbox| {
             PeerConnectionKind::of_message(message) == PeerConnectionKind::Heartbeat
                 && outbox.version.load(Ordering::Relaxed) != NO_VERSION
@@ -510,8 +515,8 @@ impl PeerConnectionState {
     }
 
     /// Sends `message` after a delay, so that later messages overtake it. Used only in simulations.
-    fn send_later(&self, message: Message, message_id: ObservedMessageId, delay: Duration) {
-        let mailbox = self.mailbox(&message).clone();
+    fn send_later(&self, message: Message, message_id: TrackedRaftMessageId, delay: Duration) {
+        let mailbox = self.send_queue(&message).clone();
         tokio::spawn(async move {
             tokio::time::sleep(delay).await;
             // As with any message, a full mailbox drops it.

@@ -16,13 +16,13 @@ const LARGE_APPEND_BYTES_MIN: usize = 512;
 /// `MsgAppend` that the follower has not answered yet. If raft repeats that message, the repeat is sent without its
 /// entries.
 #[derive(Debug, Default)]
-pub(super) struct RepeatedAppendFilter {
+pub(super) struct RepeatedMsgAppendFilter {
     /// Identifies the large append message that the follower has not answered yet. The pair holds the message's term
     /// and the log index just before its first entry.
     unanswered: Option<(u64, u64)>,
 }
 
-impl RepeatedAppendFilter {
+impl RepeatedMsgAppendFilter {
     /// Removes the log entries from the outgoing `message` if it is a repeat of a large `MsgAppend` that the follower
     /// has not answered yet. The original message may still be in transit, so sending the entries again would waste
     /// bandwidth.
@@ -66,7 +66,7 @@ mod tests {
         message
     }
 
-    fn is_sent_in_full(appends: &mut RepeatedAppendFilter, index: u64) -> bool {
+    fn is_sent_in_full(appends: &mut RepeatedMsgAppendFilter, index: u64) -> bool {
         let mut append = message(MessageType::MsgAppend, index, false);
         append.entries.push(Entry {
             data: vec![0; LARGE_APPEND_BYTES_MIN].into(),
@@ -77,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn large_append_is_resent_with_its_entries_only_after_a_response() {
+    fn repeated_large_append_omits_its_entries_until_the_follower_responds() {
         for (index, reject, is_response) in [
             (7, false, true),
             (8, false, true),
@@ -85,7 +85,7 @@ mod tests {
             (6, false, false),
             (9, true, false),
         ] {
-            let mut appends = RepeatedAppendFilter::default();
+            let mut appends = RepeatedMsgAppendFilter::default();
             assert!(is_sent_in_full(&mut appends, 7));
             assert!(!is_sent_in_full(&mut appends, 7));
             appends.received(&message(MessageType::MsgAppendResponse, index, reject));

@@ -4,12 +4,12 @@
 use super::lane::PeerConnectionKind;
 use super::timeouts::PeerTimeouts;
 use crate::config::{Config, REQUEST_BYTES_MAX};
-use crate::message_hooks::{self, PeerRpcId};
+use crate::message_hooks::{self, RaftMessageRpcId};
 use crate::metrics::MemberMetrics;
 use crate::node::ReadView;
-use crate::node::conf_change::{ProposalAcceptance, conf_change};
-use crate::node::digests::StateDigestHistory;
-use crate::node::event::{ForwardedProposal, LoopEvent};
+use crate::node::conf_change::{ProposalAppendOutcome, conf_change};
+use crate::node::digests::StateHashHistory;
+use crate::node::event::{EventLoopInput, ForwardedProposal};
 use crate::node::handle::SharedNodeState;
 use crate::node::versions::{check_readable, handshake, required_cluster_version};
 use crate::pb::gatehousepb::peer_server::{Peer, PeerServer};
@@ -64,8 +64,8 @@ struct PeerServiceInner {
     cluster_id: u64,
     member_id: u64,
     view: WatchedValue<Arc<ReadView>>,
-    digests: Arc<StateDigestHistory>,
-    events: mpsc::Sender<LoopEvent>,
+    digests: Arc<StateHashHistory>,
+    events: mpsc::Sender<EventLoopInput>,
     metrics: Arc<MemberMetrics>,
     version: Version,
     timeouts: PeerTimeouts,
@@ -76,7 +76,7 @@ impl PeerService {
         config: &Config,
         view: WatchedValue<Arc<ReadView>>,
         common: &SharedNodeState,
-        events: mpsc::Sender<LoopEvent>,
+        events: mpsc::Sender<EventLoopInput>,
     ) -> PeerService {
         PeerService {
             member: Arc::new(PeerServiceInner {
@@ -144,7 +144,7 @@ impl Peer for PeerService {
             forwarded.push(self.member.validate_proposal(term, entry, answer)?);
             accepted.push(outcome);
         }
-        let event = LoopEvent::Forwarded(forwarded);
+        let event = EventLoopInput::Forwarded(forwarded);
         let is_queued = self.member.events.try_send(event).is_ok();
         let mut entries = Vec::with_capacity(accepted.len());
         for outcome in accepted {
@@ -153,7 +153,7 @@ impl Peer for PeerService {
                 // Do not report a definite rejection: a stopping member may already have appended the entry.
                 outcome.await.map_err(stopping)?
             } else {
-                ProposalAcceptance::Dropped
+                ProposalAppendOutcome::Dropped
             };
             entries.push(appended.into());
         }
@@ -172,9 +172,9 @@ impl Peer for PeerService {
                 .received
                 .add(prost::Message::encoded_len(&part) as u64);
         }
-        let call = PeerRpcId::Snapshot(part.snapshot_id);
+        let call = RaftMessageRpcId::Snapshot(part.snapshot_id);
         let (answer, progress) = oneshot::channel();
-        let event = LoopEvent::SnapshotPart { part, answer };
+        let event = EventLoopInput::SnapshotPart { part, answer };
         // If the queue is full, the sender retries.
         let sent = self.member.events.try_send(event);
         sent.map_err(|_| Status::unavailable("the member is busy or stopping"))?;
@@ -227,7 +227,7 @@ impl PeerServiceInner {
         &self,
         term: u64,
         entry: Bytes,
-        answer: oneshot::Sender<ProposalAcceptance>,
+        answer: oneshot::Sender<ProposalAppendOutcome>,
     ) -> Result<ForwardedProposal, Status> {
         // An entry that cannot be decoded would stop every member once it is committed.
         let command = entry::decode(&entry);
@@ -236,7 +236,7 @@ impl PeerServiceInner {
             Ok(command)
         });
         let command = command.map_err(|cause| Status::invalid_argument(cause.to_string()))?;
-        PeerRpcId::Proposal(command.request_id).arrived(self.member_id);
+        RaftMessageRpcId::Proposal(command.request_id).arrived(self.member_id);
         Ok(ForwardedProposal {
             term,
             is_conf_change: conf_change(&command.op).is_some(),
@@ -281,7 +281,9 @@ impl PeerServiceInner {
         if !url.is_empty() && self.view.get().state.member(id).is_none() {
             let url = url.to_owned();
             // If the queue is full, the next frame repeats the URL.
-            let _ = self.events.try_send(LoopEvent::PeerDiscovered { id, url });
+            let _ = self
+                .events
+                .try_send(EventLoopInput::PeerDiscovered { id, url });
         }
     }
 
@@ -320,12 +322,16 @@ impl PeerServiceInner {
             for bytes in &frame.messages {
                 messages.extend(self.decode_message(bytes, frame.sender)?);
             }
-            let queued = self.events.try_send(LoopEvent::Messages(messages));
+            let queued = self.events.try_send(EventLoopInput::Messages(messages));
             stream
                 .get_or_insert_with(|| {
-                    message_hooks::ObservedStream::newest(frame.sender, self.member_id, lane as u8)
+                    message_hooks::TrackedRaftMessageStream::newest(
+                        frame.sender,
+                        self.member_id,
+                        lane as u8,
+                    )
                 })
-                .take(frame.messages.len(), queued.is_ok());
+                .record_received(frame.messages.len(), queued.is_ok());
             if let Err(mpsc::error::TrySendError::Closed(_)) = queued {
                 return Err(Status::unavailable("the member is stopping"));
             }

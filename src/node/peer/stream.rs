@@ -1,12 +1,12 @@
 //! The task that sends raft messages to one peer over one stream, and reopens the stream when it breaks.
 
-use super::connection_log::{PeerConnectionLog, error_chain};
+use super::connection_log::{PeerConnectionLogger, error_chain};
 use super::lane::PeerConnectionKind;
 use super::service::SENDER_REMOVED_MESSAGE;
 use super::timeouts::PeerTimeouts;
-use crate::message_hooks::{self, ObservedMessageId};
+use crate::message_hooks::{self, TrackedRaftMessageId};
 use crate::metrics::PeerMetrics;
-use crate::node::event::LoopEvent;
+use crate::node::event::EventLoopInput;
 use crate::node::versions::handshake;
 use crate::pb::gatehousepb::RaftFrame;
 use crate::pb::gatehousepb::peer_client::PeerClient;
@@ -43,7 +43,7 @@ const REOPEN_PAUSE: Duration = Duration::from_millis(100);
 pub(super) const NO_VERSION: u32 = u32::MAX;
 
 /// State of the task that sends raft messages to one peer over one connection.
-pub(super) struct PeerStream {
+pub(super) struct PeerStreamSender {
     pub(super) cluster_id: u64,
     pub(super) member_id: u64,
     /// This member's own peer URL. It is sent to the peer, so that the peer can answer even if it does not know this
@@ -54,25 +54,25 @@ pub(super) struct PeerStream {
     pub(super) lane: PeerConnectionKind,
     pub(super) timeouts: PeerTimeouts,
     pub(super) channel: Channel,
-    pub(super) mailbox: mpsc::Receiver<(Message, ObservedMessageId)>,
-    pub(super) events: mpsc::Sender<LoopEvent>,
+    pub(super) mailbox: mpsc::Receiver<(Message, TrackedRaftMessageId)>,
+    pub(super) events: mpsc::Sender<EventLoopInput>,
     pub(super) metrics: Arc<PeerMetrics>,
-    pub(super) stream: message_hooks::ObservedStream,
+    pub(super) stream: message_hooks::TrackedRaftMessageStream,
     pub(super) version: Version,
     pub(super) peer_version: Arc<AtomicU32>,
     pub(super) cluster_version: Arc<AtomicU32>,
 }
 
-impl PeerStream {
+impl PeerStreamSender {
     pub(super) async fn run(mut self) {
-        let mut connection_log = PeerConnectionLog::default();
+        let mut connection_log = PeerConnectionLogger::default();
         // Heartbeats fall back to the main connection, so only the main connection decides whether the peer is
         // reachable.
         let is_main = self.lane == PeerConnectionKind::Main;
         loop {
             match self.open().await {
                 Ok((frames, responses)) => {
-                    self.stream = message_hooks::ObservedStream::open(
+                    self.stream = message_hooks::TrackedRaftMessageStream::open(
                         self.member_id,
                         self.peer_id,
                         self.lane as u8,
@@ -89,7 +89,7 @@ impl PeerStream {
                     match ended {
                         Some(Some(reason)) if reason.message() == SENDER_REMOVED_MESSAGE => {
                             // Fails only when the member has stopped.
-                            let _ = self.events.send(LoopEvent::Removed).await;
+                            let _ = self.events.send(EventLoopInput::Removed).await;
                             return;
                         }
                         Some(end) if is_main => connection_log.ended(&self.peer_name, end.as_ref()),
@@ -101,7 +101,7 @@ impl PeerStream {
                 Err(_) => {}
             }
             // Raft stops streaming to a member it cannot reach, and probes it instead.
-            let unreachable = LoopEvent::Unreachable(self.peer_id);
+            let unreachable = EventLoopInput::Unreachable(self.peer_id);
             if is_main && self.events.send(unreachable).await.is_err() {
                 return;
             }
@@ -139,7 +139,7 @@ impl PeerStream {
             Ok(Err(status)) => {
                 if let Some(cluster) = handshake::cluster_version_in_error(self.version, &status) {
                     // Fails only when the member has stopped.
-                    let _ = self.events.send(LoopEvent::Outdated(cluster)).await;
+                    let _ = self.events.send(EventLoopInput::Outdated(cluster)).await;
                 }
                 Err(error_chain(&status))
             }
@@ -181,15 +181,15 @@ impl PeerStream {
 
     /// Builds one frame, which is a batch of raft messages. The frame starts with the message `first`. Further messages
     /// are taken from the send queue until the queue is empty or the frame is full.
-    fn frame(&mut self, (first, message_id): (Message, ObservedMessageId)) -> RaftFrame {
-        self.stream.put(message_id);
+    fn frame(&mut self, (first, message_id): (Message, TrackedRaftMessageId)) -> RaftFrame {
+        self.stream.record_sent(message_id);
         let mut messages = vec![encode(&first)];
         let mut bytes = messages[0].len();
         while messages.len() < FRAME_MESSAGES_MAX
             && bytes < FRAME_BYTES_SOFT_MAX
             && let Ok((next, message_id)) = self.mailbox.try_recv()
         {
-            self.stream.put(message_id);
+            self.stream.record_sent(message_id);
             let message = encode(&next);
             bytes += message.len();
             messages.push(message);

@@ -81,7 +81,7 @@ impl PeerTimeouts {
             connect_timeout: self.connect,
             keepalive: Some(self.keepalive),
         };
-        Channel::with_progress(addresses, options, self.counts_progress, tls)
+        Channel::with_keepalive_mode(addresses, options, self.counts_progress, tls)
     }
 
     /// Returns the server options for a listener that accepts connections from peers. The returned options contain no

@@ -74,7 +74,7 @@ pub(in crate::node) struct OutgoingProposal {
     pub(in crate::node) deadline: Instant,
 }
 
-struct WaitingProposal {
+struct UnansweredProposal {
     proposal: Proposal,
     /// Term in which the proposal was sent to a leader. It is `None` if the proposal has not been sent yet. It is reset
     /// to `None` once it is certain that the copy that was sent will never be applied.
@@ -84,7 +84,7 @@ struct WaitingProposal {
 /// Tracks all proposals that this member has made and whose callers are still waiting for the outcome.
 #[derive(Default)]
 pub(in crate::node) struct ProposalTracker {
-    waiting: BTreeMap<u64, WaitingProposal>,
+    waiting: BTreeMap<u64, UnansweredProposal>,
     /// Request ids of the proposals to send as soon as there is a leader.
     unsent: VecDeque<u64>,
     /// Request ids of the proposals that the leader dropped without appending them. They are resent later, because an
@@ -97,7 +97,7 @@ impl ProposalTracker {
         self.unsent.push_back(proposal.request_id);
         self.waiting.insert(
             proposal.request_id,
-            WaitingProposal {
+            UnansweredProposal {
                 proposal,
                 sent_in: None,
             },
@@ -247,7 +247,7 @@ mod tests {
     }
 
     #[test]
-    fn late_rejection_from_an_old_term_does_not_duplicate_a_proposal() {
+    fn late_rejection_from_an_old_term_does_not_cause_another_resend() {
         let mut proposals = ProposalTracker::default();
         let _caller = add(&mut proposals, 7);
         assert_eq!(sent(&mut proposals, 2), [7]);
@@ -259,7 +259,7 @@ mod tests {
     }
 
     #[test]
-    fn proposal_dropped_by_leader_is_resent_only_when_a_retry_is_triggered() {
+    fn proposal_dropped_by_the_leader_is_not_resent_until_the_next_retry() {
         let mut proposals = ProposalTracker::default();
         let _caller = add(&mut proposals, 7);
         assert_eq!(sent(&mut proposals, 2), [7]);
@@ -270,7 +270,7 @@ mod tests {
     }
 
     #[test]
-    fn snapshot_install_fails_sent_proposals_and_keeps_unsent_ones() {
+    fn installing_a_snapshot_fails_only_proposals_that_were_already_sent() {
         let mut proposals = ProposalTracker::default();
         let mut sent_before = add(&mut proposals, 7);
         let _refused = add(&mut proposals, 8);

@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn proposal_that_was_sent_once_is_never_reported_as_unsent() {
+    fn proposal_is_never_reported_as_unsent_after_it_has_been_sent() {
         let stage = ProposalSendState::default();
         assert!(stage.try_mark_sent());
         stage.mark_retryable();

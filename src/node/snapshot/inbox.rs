@@ -5,7 +5,7 @@
 use crate::pb::gatehousepb as pb;
 use crate::platform::blocking;
 use crate::storage::part::{CHECKSUM_START, checksum, rows_from_pb};
-use crate::storage::{Storage, StorageError, WriteTables};
+use crate::storage::{Storage, StorageError, TransactionTables};
 use protobuf::Message as _;
 use raft::eraftpb::{Message, MessageType, SnapshotMetadata};
 use std::time::Duration;
@@ -71,7 +71,7 @@ impl SnapshotPartResult {
     }
 }
 
-struct StagedSnapshot {
+struct IncomingSnapshot {
     sender: u64,
     id: u64,
     /// The `MsgSnapshot` to pass to raft once all parts have been received and stored.
@@ -89,7 +89,7 @@ struct StagedSnapshot {
 /// installed.
 pub(in crate::node) struct SnapshotInbox {
     member_id: u64,
-    staged: Option<StagedSnapshot>,
+    staged: Option<IncomingSnapshot>,
 }
 
 impl SnapshotInbox {
@@ -172,7 +172,7 @@ impl SnapshotInbox {
         if index <= receiver.applied {
             return Ok(SnapshotPartResult::not_needed());
         }
-        let same = |staged: &&mut StagedSnapshot| {
+        let same = |staged: &&mut IncomingSnapshot| {
             (staged.sender, staged.id) == (part.sender, part.snapshot_id)
         };
         if let Some(staged) = self.staged.as_mut().filter(same) {
@@ -181,7 +181,7 @@ impl SnapshotInbox {
             return Ok(SnapshotPartResult::next(staged.next));
         }
         change(storage, |tables| tables.begin_staging())?;
-        self.staged = Some(StagedSnapshot {
+        self.staged = Some(IncomingSnapshot {
             sender: part.sender,
             id: part.snapshot_id,
             message,
@@ -277,7 +277,7 @@ impl SnapshotInbox {
 
 fn change(
     storage: &Storage,
-    change: impl FnOnce(&mut WriteTables<'_>) -> Result<(), StorageError>,
+    change: impl FnOnce(&mut TransactionTables<'_>) -> Result<(), StorageError>,
 ) -> Result<(), StorageError> {
     blocking(|| storage.write_deferred(change))
 }

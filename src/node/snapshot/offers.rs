@@ -14,7 +14,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 /// Time for which the leader keeps a snapshot that is not being sent, measured in election timeouts. The time is
 /// limited because a snapshot uses disk space: while it exists, the store cannot free any data that was overwritten
 /// after the snapshot was taken.
-const IDLE_ELECTIONS_MAX: u32 = 10;
+const IDLE_ELECTION_TIMEOUTS_MAX: u32 = 10;
 
 /// A snapshot that the leader holds in order to send it to followers. The snapshot is sent in parts. This type also
 /// remembers the position in the store at which each part starts, for the parts that have been read so far.
@@ -107,7 +107,7 @@ impl SnapshotOffer {
     }
 }
 
-struct FollowerSnapshotOffer {
+struct SnapshotOfferedToFollower {
     offer: Arc<SnapshotOffer>,
     /// Whether the snapshot is currently being sent to the follower.
     sending: bool,
@@ -119,7 +119,7 @@ struct FollowerSnapshotOffer {
 pub(in crate::node) struct SnapshotOffers {
     next_id: u64,
     part_bytes: usize,
-    held: BTreeMap<u64, FollowerSnapshotOffer>,
+    held: BTreeMap<u64, SnapshotOfferedToFollower>,
 }
 
 impl SnapshotOffers {
@@ -159,7 +159,7 @@ impl SnapshotOffers {
             }
         };
         let announcement = offer.announcement();
-        let held = FollowerSnapshotOffer {
+        let held = SnapshotOfferedToFollower {
             offer,
             sending: false,
             idle_ticks: 0,
@@ -203,7 +203,7 @@ impl SnapshotOffers {
             if held.sending {
                 held.idle_ticks = 0;
             }
-            held.idle_ticks < election_ticks.saturating_mul(IDLE_ELECTIONS_MAX)
+            held.idle_ticks < election_ticks.saturating_mul(IDLE_ELECTION_TIMEOUTS_MAX)
         });
     }
 

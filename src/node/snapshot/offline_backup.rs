@@ -5,7 +5,7 @@ use crate::node::failure::MemberError;
 use crate::node::open_store::open_as;
 use crate::platform::{Disk, blocking};
 use crate::state::{State, Version};
-use crate::storage::{BackupStream, Durability, LoadedStore, Storage};
+use crate::storage::{BackupStream, CommitDurability, LoadedStore, Storage};
 
 /// Maximum total size of the log entries read in one batch, in bytes.
 const ENTRY_BATCH_BYTES_MAX: u64 = 16 << 20;
@@ -43,6 +43,6 @@ fn apply_all(storage: &Storage, loaded: LoadedStore) -> Result<(), MemberError> 
         }
     }
     storage.buffer_applied_state(Some(state.meta()), &loaded.hard_state)?;
-    storage.begin(Durability::Synced)?.commit()?;
+    storage.begin(CommitDurability::Synced)?.commit()?;
     Ok(())
 }

@@ -15,7 +15,7 @@ use std::sync::Arc;
 
 /// Maximum number of times in a row that the receiver of a snapshot may request a part other than the next one, for
 /// example the same part again. If the receiver does so more often, the transfer fails.
-const REPEATS_MAX: u32 = 8;
+const OUT_OF_ORDER_REQUESTS_MAX: u32 = 8;
 
 /// Failure of a snapshot transfer.
 #[derive(Debug, thiserror::Error)]
@@ -65,7 +65,7 @@ impl SnapshotTransfer {
             // After the announcement the receiver may resume at any part. From then on the parts are sequential.
             let expected = number == 0 || progress.next == number + 1;
             repeats = if expected { 0 } else { repeats + 1 };
-            if repeats > REPEATS_MAX {
+            if repeats > OUT_OF_ORDER_REQUESTS_MAX {
                 return Err(SnapshotTransferError::NoProgress);
             }
             number = progress.next;

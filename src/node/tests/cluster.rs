@@ -44,17 +44,17 @@ where
 /// An observer that receives the events of all members of a test cluster. It asserts that all members have the same
 /// state at each log index, and that each request is applied only once.
 #[derive(Default)]
-pub(super) struct ConsistencyObserver(Mutex<AppliedHistory>);
+pub(super) struct MemberConsistencyObserver(Mutex<AppliedEntryHistory>);
 
 #[derive(Default)]
-struct AppliedHistory {
+struct AppliedEntryHistory {
     digests: BTreeMap<u64, u64>,
     indexes: BTreeMap<u64, u64>,
     installed: u64,
     may_differ: bool,
 }
 
-impl ConsistencyObserver {
+impl MemberConsistencyObserver {
     /// Returns the number of raft snapshots that the members have installed so far.
     pub(super) fn installed(&self) -> u64 {
         self.0.lock().unwrap().installed
@@ -71,7 +71,7 @@ impl ConsistencyObserver {
     }
 }
 
-impl Observer for ConsistencyObserver {
+impl Observer for MemberConsistencyObserver {
     fn observe(&self, event: ObservedEvent<'_>) {
         if let ObservedEvent::Compared { index, equal } = event {
             assert!(equal, "derived state at index {index} is stale");
@@ -114,7 +114,7 @@ impl Observer for ConsistencyObserver {
 /// State of one run of a test member: the handles to the running member, and the error with which it stopped, if any.
 /// All fields are reset when the member crashes.
 #[derive(Default)]
-pub(super) struct MemberRunState {
+pub(super) struct TestMemberRunState {
     pub(super) node: Option<Node>,
     pub(super) compaction: Option<AutoCompactor>,
     /// Whether the member has passed the corruption check that runs at startup. A real server starts to serve clients
@@ -126,13 +126,13 @@ pub(super) struct MemberRunState {
 pub(super) struct TestMember {
     pub(super) disk: SimDisk,
     pub(super) machine: NodeHandle,
-    run_state: Arc<Mutex<MemberRunState>>,
+    run_state: Arc<Mutex<TestMemberRunState>>,
     version_config: Arc<Mutex<VersionConfig>>,
 }
 
 pub(super) struct NodeTestCluster {
     pub(super) members: Vec<TestMember>,
-    pub(super) observer: Arc<ConsistencyObserver>,
+    pub(super) observer: Arc<MemberConsistencyObserver>,
 }
 
 pub(super) fn config(id: u64, size: u64) -> Config {
@@ -178,7 +178,7 @@ impl NodeTestCluster {
         seed: u64,
         configure: impl Fn(Config) -> Config,
     ) -> NodeTestCluster {
-        let observer = Arc::new(ConsistencyObserver::default());
+        let observer = Arc::new(MemberConsistencyObserver::default());
         let members = (1..=size).map(|id| boot(id, configure(config(id, size)), seed, &observer));
         NodeTestCluster {
             members: members.collect(),
@@ -297,7 +297,7 @@ impl NodeTestCluster {
     pub(super) fn crash(&self, id: u64) {
         let member = self.member(id);
         member.disk.crash();
-        *member.run_state.lock().unwrap() = MemberRunState::default();
+        *member.run_state.lock().unwrap() = TestMemberRunState::default();
         Handle::current().kill(member.machine.id());
     }
 
@@ -363,9 +363,14 @@ impl NodeTestCluster {
     }
 }
 
-fn boot(id: u64, config: Config, seed: u64, observer: &Arc<ConsistencyObserver>) -> TestMember {
+fn boot(
+    id: u64,
+    config: Config,
+    seed: u64,
+    observer: &Arc<MemberConsistencyObserver>,
+) -> TestMember {
     let disk = SimDisk::new(seed * 100 + id);
-    let run_state = Arc::new(Mutex::new(MemberRunState::default()));
+    let run_state = Arc::new(Mutex::new(TestMemberRunState::default()));
     let version_config = Arc::new(Mutex::new(VersionConfig::default()));
     let machine = {
         let (disk, run_state, observer) =
@@ -399,8 +404,8 @@ async fn run_member(
     version_config: Arc<Mutex<VersionConfig>>,
     config: Config,
     disk: SimDisk,
-    run_state: Arc<Mutex<MemberRunState>>,
-    observer: Arc<ConsistencyObserver>,
+    run_state: Arc<Mutex<TestMemberRunState>>,
+    observer: Arc<MemberConsistencyObserver>,
 ) {
     let listener = bind(config.listen_peer[0]).await.unwrap();
     let (_stop, stopped) = watch::channel(false);

@@ -40,7 +40,7 @@ fn corrupt_members(node: &Node) -> Vec<u64> {
 }
 
 #[test]
-fn diverged_member_triggers_corrupt_alarm_and_removing_it_unblocks_writes() {
+fn corrupt_alarm_blocks_writes_until_the_diverged_member_is_removed() {
     for seed in 130..136 {
         simulate(seed, 0.0, move || async move {
             let cluster = start(seed, false, Duration::from_secs(1));

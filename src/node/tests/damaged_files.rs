@@ -11,7 +11,7 @@ use crate::state::{
     Authenticate, Caller, Command, Op, PasswordHash, Permission, PermissionKind, Put, RawRange,
     State, TokenKind, UserAdd, ValueSource as _,
 };
-use crate::storage::{Durability, StorageError};
+use crate::storage::{CommitDurability, StorageError};
 use crate::wire::entry;
 use bytes::Bytes;
 use raft::eraftpb::{Entry, HardState};
@@ -37,9 +37,9 @@ const PAGE: usize = 4096;
 
 /// SplitMix64 random number generator. A copy of the one in `platform/seeded_rng.rs`, which exists only in simulation
 /// builds.
-struct SplitMix64(u64);
+struct SplitMix64Rng(u64);
 
-impl SplitMix64 {
+impl SplitMix64Rng {
     fn next(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut mixed = self.0;
@@ -62,7 +62,7 @@ type DataFiles = BTreeMap<&'static str, Vec<u8>>;
 
 /// All data that a member recovers from a data directory.
 #[derive(Debug, PartialEq)]
-struct RecoveredContent {
+struct RecoveredMemberData {
     state: State,
     values: Vec<Bytes>,
     hard_state: HardState,
@@ -183,7 +183,7 @@ fn ops(auth: bool) -> Vec<Op> {
 }
 
 /// Opens `directory` as a starting member does, applies the whole log, and returns the recovered data.
-async fn start(directory: &Path) -> Result<RecoveredContent, MemberError> {
+async fn start(directory: &Path) -> Result<RecoveredMemberData, MemberError> {
     let (storage, loaded, commits) = open(
         &config(),
         VersionConfig::default(),
@@ -203,13 +203,13 @@ async fn start(directory: &Path) -> Result<RecoveredContent, MemberError> {
         }
     }
     storage.buffer_applied_state(Some(state.meta()), &loaded.hard_state)?;
-    let number = storage.begin(Durability::Synced)?.commit()?;
+    let number = storage.begin(CommitDurability::Synced)?.commit()?;
     commits.record(number).map_err(MemberError::Disk)?;
     let reader = storage.reader()?;
     let image = state.image();
     let history = image.history.keys();
     let values = history.map(|at| reader.value(*at));
-    Ok(RecoveredContent {
+    Ok(RecoveredMemberData {
         values: values.collect::<Result<_, _>>()?,
         hard_state: loaded.hard_state,
         entries,
@@ -227,7 +227,7 @@ fn block_on<T>(future: impl Future<Output = T>) -> T {
 }
 
 /// Three copies of the files in a data directory, taken at different points of a short test run.
-struct DataDirStates {
+struct DataDirCopies {
     /// The files after the first half of the run and a clean shutdown.
     older: DataFiles,
     /// The files at the end of the run, as killing the process would leave them.
@@ -236,7 +236,7 @@ struct DataDirStates {
     stopped: DataFiles,
 }
 
-fn record_data_dir_states() -> DataDirStates {
+fn record_data_dir_states() -> DataDirCopies {
     let dir = directory();
     let path = dir.path();
     let killed = block_on(async {
@@ -246,7 +246,7 @@ fn record_data_dir_states() -> DataDirStates {
         (older, killed)
     });
     let (older, killed) = killed;
-    DataDirStates {
+    DataDirCopies {
         older,
         killed,
         stopped: read(path),
@@ -270,7 +270,7 @@ const DAMAGE_KINDS: [&str; 12] = [
 
 /// Damages one of `files` in a randomly chosen way. Returns two values: the index of the chosen kind of damage in
 /// `DAMAGE_KINDS`, and a description of the damage.
-fn damage(files: &mut DataFiles, older: &DataFiles, rng: &mut SplitMix64) -> (usize, String) {
+fn damage(files: &mut DataFiles, older: &DataFiles, rng: &mut SplitMix64Rng) -> (usize, String) {
     let name = match rng.below(10) {
         0 => COMMITS,
         1 | 2 => JOURNAL,
@@ -314,7 +314,7 @@ fn damage(files: &mut DataFiles, older: &DataFiles, rng: &mut SplitMix64) -> (us
 }
 
 /// Returns a random offset in the file, preferring pages that are not all zeros.
-fn random_offset(bytes: &[u8], rng: &mut SplitMix64) -> usize {
+fn random_offset(bytes: &[u8], rng: &mut SplitMix64Rng) -> usize {
     for _ in 0..20 {
         let at = rng.below(bytes.len());
         let page = at / PAGE * PAGE;
@@ -325,7 +325,7 @@ fn random_offset(bytes: &[u8], rng: &mut SplitMix64) -> usize {
     rng.below(bytes.len())
 }
 
-fn swap(bytes: &mut [u8], one: usize, rng: &mut SplitMix64, size: usize) {
+fn swap(bytes: &mut [u8], one: usize, rng: &mut SplitMix64Rng, size: usize) {
     let other = random_offset(bytes, rng) / size * size;
     for at in 0..size {
         bytes.swap(one + at, other + at);
@@ -333,7 +333,7 @@ fn swap(bytes: &mut [u8], one: usize, rng: &mut SplitMix64, size: usize) {
 }
 
 #[derive(Default)]
-struct DamageOutcomeCounts {
+struct DamagedDataDirOutcomeCounts {
     refused: u64,
     served: u64,
 }
@@ -341,7 +341,7 @@ struct DamageOutcomeCounts {
 /// Repeatedly damages a data directory and then tries to open it. Before each attempt, sends a description of the
 /// damage to `progress`. For each kind of damage, returns how often the directory was rejected and how often its data
 /// was recovered.
-fn fuzz(progress: &mpsc::Sender<String>) -> [DamageOutcomeCounts; DAMAGE_KINDS.len()] {
+fn fuzz(progress: &mpsc::Sender<String>) -> [DamagedDataDirOutcomeCounts; DAMAGE_KINDS.len()] {
     let states = record_data_dir_states();
     let baselines = [&states.killed, &states.stopped].map(|files| {
         let dir = directory();
@@ -350,8 +350,8 @@ fn fuzz(progress: &mpsc::Sender<String>) -> [DamageOutcomeCounts; DAMAGE_KINDS.l
         assert_eq!(content.state.image().tokens.len(), 5);
         (files, content)
     });
-    let mut rng = SplitMix64(SEED);
-    let mut tallies: [DamageOutcomeCounts; DAMAGE_KINDS.len()] = Default::default();
+    let mut rng = SplitMix64Rng(SEED);
+    let mut tallies: [DamagedDataDirOutcomeCounts; DAMAGE_KINDS.len()] = Default::default();
     for number in 0..MUTATIONS {
         let (intact, expected) = &baselines[rng.below(2)];
         let mut files = (*intact).clone();
@@ -398,7 +398,8 @@ fn startup_on_damaged_files_either_fails_or_recovers_all_data() {
         }
     }
     let tallies = fuzzer.join().unwrap_or_else(|_| panic!("{last}: failed"));
-    for (kind, DamageOutcomeCounts { refused, served }) in DAMAGE_KINDS.iter().zip(&tallies) {
+    for (kind, DamagedDataDirOutcomeCounts { refused, served }) in DAMAGE_KINDS.iter().zip(&tallies)
+    {
         eprintln!("{kind}: {refused} rejected, {served} recovered");
         assert!(refused + served > 0, "{kind} was never tried");
     }
@@ -444,7 +445,7 @@ fn store_file_replaced_by_an_older_copy_is_rejected() {
 }
 
 #[test]
-fn startup_fails_if_store_or_commit_counter_is_missing_or_mismatched() {
+fn startup_fails_unless_store_and_commit_counter_exist_and_match() {
     let states = record_data_dir_states();
     let mut without = states.stopped.clone();
     without.remove(STORE);

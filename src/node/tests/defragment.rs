@@ -35,7 +35,7 @@ async fn fill(node: &Node) {
 }
 
 #[test]
-fn defragmentation_shrinks_the_store_and_keeps_data_and_open_reads_intact() {
+fn defragmentation_shrinks_the_store_without_affecting_data_or_running_reads() {
     simulate(320, 0.0, || async {
         // A low threshold truncates the large values from the log early.
         let cluster = NodeTestCluster::start_with_config(3, 320, |config| Config {

@@ -11,7 +11,7 @@ fn deadline() -> Instant {
 }
 
 #[test]
-fn leadership_moves_to_the_target_and_concurrent_writes_succeed() {
+fn writes_succeed_while_leadership_is_transferred_to_another_member() {
     for seed in 300..310 {
         simulate(seed, 0.0, move || async move {
             let cluster = NodeTestCluster::start(3, seed);
@@ -33,7 +33,7 @@ fn leadership_moves_to_the_target_and_concurrent_writes_succeed() {
 }
 
 #[test]
-fn leadership_transfer_to_unreachable_member_times_out_and_leader_stays() {
+fn leader_stays_in_place_when_the_transfer_target_is_unreachable() {
     simulate(310, 0.0, || async {
         let cluster = NodeTestCluster::start(3, 310);
         let leader = cluster.leader().await;

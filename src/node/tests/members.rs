@@ -71,7 +71,7 @@ async fn add_voter(cluster: &mut NodeTestCluster, seed: u64, learner: bool) {
 }
 
 #[test]
-fn joined_members_survive_power_loss_and_count_towards_quorum() {
+fn members_added_later_survive_power_loss_and_count_towards_the_quorum() {
     for seed in 90..96 {
         simulate(seed, 0.0, move || async move {
             let mut cluster = NodeTestCluster::start(1, seed);
@@ -149,7 +149,7 @@ fn rejected_membership_change_is_not_passed_to_raft() {
 }
 
 #[test]
-fn down_member_blocks_other_membership_changes_but_can_be_removed() {
+fn down_member_must_be_removed_before_any_other_membership_change() {
     simulate(112, 0.0, || async {
         let cluster = NodeTestCluster::start(3, 112);
         let leader = cluster.leader().await;
@@ -180,7 +180,7 @@ fn down_member_blocks_other_membership_changes_but_can_be_removed() {
 }
 
 #[test]
-fn lagging_member_follows_a_newly_added_leader_it_does_not_know_yet() {
+fn lagging_member_follows_a_leader_missing_from_its_member_list() {
     let led_by_new_member = Arc::new(AtomicU64::new(0));
     for seed in 120..132 {
         let led_by_new_member = Arc::clone(&led_by_new_member);

@@ -134,7 +134,7 @@ fn raft_messages_with_wrong_receiver_or_sender_are_dropped() {
 }
 
 #[test]
-fn messages_that_would_panic_raft_are_dropped() {
+fn peer_messages_that_would_make_raft_panic_are_dropped() {
     with_peer_client(24, |cluster, leader, mut client| async move {
         let peer = leader % 3 + 1;
         let mut gap = message(MessageType::MsgAppend, peer, leader);
@@ -192,7 +192,7 @@ fn member_stops_if_append_conflicts_with_a_committed_entry() {
 }
 
 #[test]
-fn forwarded_proposal_is_accepted_only_in_the_term_it_was_sent_for() {
+fn leader_accepts_a_forwarded_proposal_only_if_its_term_matches() {
     with_peer_client(27, |cluster, leader, mut client| async move {
         let node = cluster.node(leader).await;
         let command = put(&node, "forwarded", "1");

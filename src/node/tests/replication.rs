@@ -8,7 +8,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
 
 #[test]
-fn single_member_serves_immediately_and_after_restart() {
+fn single_member_cluster_serves_requests_after_first_start_and_after_restart() {
     simulate(1, 0.0, || async {
         let cluster = NodeTestCluster::start(1, 1);
         let began = Instant::now();
@@ -50,7 +50,7 @@ fn proposals_made_on_any_member_are_applied_on_all_members() {
 }
 
 #[test]
-fn v2_keys_expire_by_wall_clock_across_a_leader_change() {
+fn v2_api_keys_expire_on_time_despite_a_leader_change() {
     simulate(5, 0.0, || async {
         let cluster = NodeTestCluster::start(3, 5);
         let leader = cluster.leader().await;
@@ -199,7 +199,7 @@ fn concurrent_read_index_requests_all_complete() {
 /// overwrite that proposal. The old leader must then resend the proposal. The test cluster's observer checks that the
 /// proposal is applied exactly once.
 #[test]
-fn proposal_of_an_isolated_leader_is_resent_after_partition_heals() {
+fn isolated_leader_resends_its_proposal_after_the_partition_heals() {
     simulate(8, 0.0, || async {
         let cluster = NodeTestCluster::start(3, 8);
         let leader = cluster.leader().await;
@@ -229,7 +229,7 @@ fn proposal_of_an_isolated_leader_is_resent_after_partition_heals() {
 }
 
 #[test]
-fn writes_without_quorum_fail_with_timeout_and_later_with_no_leader() {
+fn writes_fail_when_the_leader_has_lost_its_quorum() {
     simulate(9, 0.0, || async {
         let cluster = NodeTestCluster::start(3, 9);
         let leader = cluster.leader().await;

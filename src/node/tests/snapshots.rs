@@ -66,7 +66,7 @@ fn follower_that_needs_truncated_entries_gets_a_snapshot() {
 }
 
 #[test]
-fn pending_proposal_fails_with_unknown_outcome_on_snapshot_install() {
+fn installing_a_snapshot_fails_a_pending_proposal_with_unknown_outcome() {
     simulate(42, 0.0, || async {
         let cluster = NodeTestCluster::start(3, 42);
         let leader = cluster.leader().await;

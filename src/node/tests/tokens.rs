@@ -64,14 +64,14 @@ async fn login(node: &Node, prefix: u8) -> TokenKey {
 
 /// An auth token that the test keeps alive by using it regularly. The time between two uses is 80 % of the token's TTL.
 /// The uses go to the running members in turn.
-struct ActiveToken<'a> {
+struct RegularlyUsedToken<'a> {
     cluster: &'a NodeTestCluster,
     key: TokenKey,
     members: Vec<u64>,
     next: Instant,
 }
 
-impl ActiveToken<'_> {
+impl RegularlyUsedToken<'_> {
     /// Keeps using this token until a second token, `other`, has expired on the member with id `at`. Returns the time
     /// at which `other` expired. Asserts throughout that this token stays valid.
     async fn use_until_other_expires(&mut self, other: &TokenKey, at: u64) -> Instant {
@@ -107,14 +107,14 @@ fn assert_in_time(idle: Duration) {
 }
 
 #[test]
-fn idle_token_expires_but_token_in_use_survives_across_leader_change() {
+fn only_idle_tokens_expire_before_and_after_a_leader_change() {
     for seed in 0..5 {
         simulate(seed, 0.0, move || async move {
             let cluster = NodeTestCluster::start_with(3, seed, TTL, SNAPSHOT_COUNT);
             let old = cluster.leader().await;
             let node = cluster.node(old).await;
             enable_auth(&node).await;
-            let mut used = ActiveToken {
+            let mut used = RegularlyUsedToken {
                 cluster: &cluster,
                 key: login(&node, 1).await,
                 members: cluster.ids().collect(),

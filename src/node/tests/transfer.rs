@@ -7,7 +7,7 @@ use crate::pb::gatehousepb as pb;
 use crate::state::{
     Caller, Command, MemberRecord, Op, PasswordHash, Put, State, StateImage, UserAdd, Version, v2,
 };
-use crate::storage::{Durability, LoadedStore, Storage, StoreIdentity};
+use crate::storage::{CommitDurability, ExpectedStoreIdentity, LoadedStore, Storage};
 use bytes::Bytes;
 use protobuf::Message as _;
 use raft::eraftpb::{Entry, HardState, Message, MessageType};
@@ -20,7 +20,7 @@ const RECEIVER: u64 = 2;
 const KEYS: u64 = 60;
 
 fn open(member_id: u64) -> (Storage, LoadedStore) {
-    let identity = StoreIdentity {
+    let identity = ExpectedStoreIdentity {
         version: Version::OLDEST,
         cluster_id: 1,
         member_id,
@@ -171,7 +171,7 @@ impl SnapshotTransferFixture {
     fn install(&mut self, message: &Message) -> StateImage {
         let metadata = message.get_snapshot().get_metadata();
         assert!(self.inbox.holds(metadata));
-        let transaction = self.to.begin(Durability::Synced).unwrap();
+        let transaction = self.to.begin(CommitDurability::Synced).unwrap();
         let image = transaction.tables().install(metadata).unwrap();
         transaction.commit().unwrap();
         image
@@ -182,7 +182,7 @@ impl SnapshotTransferFixture {
 fn installed_snapshot_equals_the_senders_state() {
     let mut pair = SnapshotTransferFixture::new();
     // The install must remove the receiver's existing data, including its log.
-    let transaction = pair.to.begin(Durability::Synced).unwrap();
+    let transaction = pair.to.begin(CommitDurability::Synced).unwrap();
     let mut tables = transaction.tables();
     let entry = Entry {
         index: 1,
@@ -213,12 +213,12 @@ fn installed_snapshot_equals_the_senders_state() {
 }
 
 #[test]
-fn writes_during_transfer_are_not_in_the_snapshot() {
+fn snapshot_excludes_writes_made_while_it_is_being_sent() {
     let mut pair = SnapshotTransferFixture::new();
     let (announcement, offer) = announce(&mut pair.offers, &pair.from, 5);
     pair.receive(announcement);
     let at_announcement = pair.from.image().unwrap();
-    let transaction = pair.from.begin(Durability::Synced).unwrap();
+    let transaction = pair.from.begin(CommitDurability::Synced).unwrap();
     let later = crate::state::StateMeta {
         applied_index: 1_000,
         ..at_announcement.meta
@@ -262,7 +262,7 @@ fn interrupted_snapshot_transfer_resumes_at_the_next_part() {
 }
 
 #[test]
-fn different_snapshot_restarts_the_transfer() {
+fn receiver_starts_over_when_a_different_snapshot_arrives() {
     let mut pair = SnapshotTransferFixture::new();
     let (announcement, offer) = announce(&mut pair.offers, &pair.from, 5);
     pair.receive(announcement);
@@ -294,7 +294,7 @@ fn corrupted_snapshot_part_is_requested_again() {
 }
 
 #[test]
-fn invalid_stale_or_unannounced_snapshot_parts_are_rejected() {
+fn receiver_rejects_snapshot_parts_that_are_invalid_outdated_or_unexpected() {
     let mut pair = SnapshotTransferFixture::new();
     let (announcement, offer) = announce(&mut pair.offers, &pair.from, 5);
     assert!(
@@ -332,7 +332,7 @@ fn invalid_stale_or_unannounced_snapshot_parts_are_rejected() {
 }
 
 #[test]
-fn invalid_row_in_snapshot_is_rejected_and_received_parts_are_discarded() {
+fn snapshot_with_an_invalid_row_is_rejected_and_discarded() {
     let mut pair = SnapshotTransferFixture::new();
     let (announcement, offer) = announce(&mut pair.offers, &pair.from, 5);
     pair.receive(announcement.clone());

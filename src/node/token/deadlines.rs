@@ -125,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn token_expires_one_and_a_quarter_ttls_after_login_or_last_refresh() {
+    fn unused_token_expires_after_125_percent_of_its_lifetime() {
         let mut deadlines = TokenDeadlines::new(LIFETIME);
         assert!(deadlines.set_leader_term(Some(2)));
         applied(&mut deadlines, 1_000, 7);
@@ -167,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn leader_skips_token_expiry_once_after_a_process_pause() {
+    fn leader_expires_no_tokens_immediately_after_its_process_was_paused() {
         let mut deadlines = TokenDeadlines::new(LIFETIME);
         deadlines.set_leader_term(Some(2));
         applied(&mut deadlines, 0, 7);
@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn token_expiry_uses_bounded_memory_and_is_never_early() {
+    fn token_expiry_uses_bounded_memory_and_never_happens_too_early() {
         let mut deadlines = TokenDeadlines::new(LIFETIME);
         deadlines.set_leader_term(Some(2));
         // Apply one entry per millisecond, with the time as its index.

@@ -13,7 +13,7 @@ use crate::node::proposal::internal::{
 };
 use crate::node::proposal::{Proposal, RequestIdGenerator};
 use crate::node::token::deadlines::TokenDeadlines;
-use crate::node::token::planted_login_queue::PlantedLoginQueue;
+use crate::node::token::planted_login_queue::PlantedBugLoginQueue;
 use crate::node::token::reports::TokenUseReporter;
 use crate::node::token::uses::RecentlyUsedTokens;
 use crate::node::watch::AppliedEntryEffects;
@@ -38,7 +38,7 @@ pub(in crate::node) struct TokenLifetimeManager {
     expiry: Option<InternalProposalHandle>,
     /// Queue of the logins that this member has applied. It is used only when the simulator switches on the planted bug
     /// `TokenKeeperLockCycle`.
-    planted_login_queue: PlantedLoginQueue,
+    planted_login_queue: PlantedBugLoginQueue,
 }
 
 impl TokenLifetimeManager {
@@ -56,7 +56,7 @@ impl TokenLifetimeManager {
             deadlines: TokenDeadlines::new(config.token_ttl),
             report: None,
             expiry: None,
-            planted_login_queue: PlantedLoginQueue::new(),
+            planted_login_queue: PlantedBugLoginQueue::new(),
         }
     }
 
@@ -109,10 +109,10 @@ impl TokenLifetimeManager {
         self.reports.used(now, self.uses.take());
         match self.report.as_mut().map(InternalProposalHandle::status) {
             None => {}
-            Some(InternalProposalStatus::Applied) => self.reports.arrived(),
+            Some(InternalProposalStatus::Applied) => self.reports.mark_applied(),
             Some(InternalProposalStatus::Pending) if !self.reports.is_overdue(now) => return None,
             Some(InternalProposalStatus::Pending | InternalProposalStatus::Lost) => {
-                self.reports.lost()
+                self.reports.mark_lost()
             }
         }
         self.report = None;

@@ -10,11 +10,11 @@ const PLANTED_QUEUE_CAPACITY: usize = 8;
 
 /// A bounded queue of the logins that this member has applied. Only the next tick of the event loop empties the queue.
 /// The queue is part of a planted bug (a known bug that the simulator can switch on), and is otherwise unused.
-pub(in crate::node) struct PlantedLoginQueue(Semaphore);
+pub(in crate::node) struct PlantedBugLoginQueue(Semaphore);
 
-impl PlantedLoginQueue {
-    pub(in crate::node) fn new() -> PlantedLoginQueue {
-        PlantedLoginQueue(Semaphore::new(PLANTED_QUEUE_CAPACITY))
+impl PlantedBugLoginQueue {
+    pub(in crate::node) fn new() -> PlantedBugLoginQueue {
+        PlantedBugLoginQueue(Semaphore::new(PLANTED_QUEUE_CAPACITY))
     }
 
     /// Adds the given number of logins to the queue, and waits whenever the queue is full. The queue is used only by a

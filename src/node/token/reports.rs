@@ -114,13 +114,13 @@ impl TokenUseReporter {
     }
 
     /// Records that the pending token refresh proposal has been applied.
-    pub(in crate::node) fn arrived(&mut self) {
+    pub(in crate::node) fn mark_applied(&mut self) {
         self.in_flight = None;
     }
 
     /// Records that the outcome of the pending token refresh proposal is unknown. The tokens that it listed will be
     /// included in the next refresh proposal.
-    pub(in crate::node) fn lost(&mut self) {
+    pub(in crate::node) fn mark_lost(&mut self) {
         for key in self.in_flight.take().into_iter().flat_map(|r| r.tokens) {
             self.reported.remove(&key);
             self.unreported.insert(key);
@@ -155,55 +155,55 @@ mod tests {
     }
 
     #[test]
-    fn used_token_is_refreshed_at_most_once_per_quarter_of_its_ttl() {
+    fn token_is_refreshed_at_most_four_times_per_lifetime() {
         let mut reports = TokenUseReporter::new(LIFETIME);
         used(&mut reports, 0, &[2, 1]);
         assert_eq!(next(&mut reports, 0), [1, 2]);
-        reports.arrived();
+        reports.mark_applied();
         used(&mut reports, 1_999, &[1, 3]);
         assert_eq!(next(&mut reports, 1_999), [3]);
-        reports.arrived();
+        reports.mark_applied();
         used(&mut reports, 2_000, &[1, 3]);
         assert_eq!(next(&mut reports, 2_000), [1]);
-        reports.arrived();
+        reports.mark_applied();
         used(&mut reports, 3_999, &[1, 2, 3]);
         assert_eq!(next(&mut reports, 3_999), [2, 3]);
     }
 
     #[test]
-    fn next_token_refresh_waits_while_one_is_in_flight() {
+    fn token_refresh_is_not_proposed_while_an_earlier_one_is_pending() {
         let mut reports = TokenUseReporter::new(LIFETIME);
         used(&mut reports, 0, &[1]);
         assert_eq!(next(&mut reports, 0), [1]);
         used(&mut reports, 100, &[2]);
         assert_eq!(next(&mut reports, 100), [0_u64; 0]);
-        reports.arrived();
+        reports.mark_applied();
         assert_eq!(next(&mut reports, 200), [2]);
     }
 
     #[test]
-    fn lost_token_refresh_is_repeated_together_with_newly_used_tokens() {
+    fn tokens_from_a_lost_refresh_proposal_are_included_in_the_next_one() {
         let mut reports = TokenUseReporter::new(LIFETIME);
         used(&mut reports, 0, &[1]);
         assert_eq!(next(&mut reports, 0), [1]);
         used(&mut reports, 500, &[1, 2]);
         assert!(!reports.is_overdue(Duration::from_millis(999)));
         assert!(reports.is_overdue(Duration::from_millis(1_000)));
-        reports.lost();
+        reports.mark_lost();
         assert_eq!(next(&mut reports, 1_000), [1, 2]);
-        reports.arrived();
+        reports.mark_applied();
         // The first report no longer covers this use, but the second one does.
         used(&mut reports, 2_500, &[1]);
         assert_eq!(next(&mut reports, 2_500), [0_u64; 0]);
     }
 
     #[test]
-    fn token_refresh_has_a_size_limit_and_omits_deleted_tokens() {
+    fn token_refresh_proposal_is_limited_in_size_and_omits_deleted_tokens() {
         let mut reports = TokenUseReporter::new(LIFETIME);
         let many: Vec<u64> = (0..=1024).collect();
         used(&mut reports, 0, &many);
         assert_eq!(next(&mut reports, 0).len(), TOKENS_PER_REPORT_MAX);
-        reports.arrived();
+        reports.mark_applied();
         assert!(reports.next(Duration::ZERO, |_| false).is_none());
         assert_eq!(
             next(&mut reports, 0),
@@ -213,13 +213,13 @@ mod tests {
     }
 
     #[test]
-    fn records_of_token_refreshes_are_evicted_after_a_quarter_ttl() {
+    fn token_refresh_time_is_forgotten_after_a_quarter_of_the_lifetime() {
         let mut reports = TokenUseReporter::new(LIFETIME);
         for round in 0..10 {
             let ms = round * 2_000;
             used(&mut reports, ms, &[round, 100]);
             assert_eq!(next(&mut reports, ms), [round, 100]);
-            reports.arrived();
+            reports.mark_applied();
         }
         assert_eq!((reports.reported.len(), reports.order.len()), (2, 2));
     }

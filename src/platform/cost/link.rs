@@ -60,7 +60,7 @@ impl SimNetworkLink {
 }
 
 /// A stream whose incoming bytes are rate-limited by a [`SimNetworkLink`]. Without one, the stream has no bandwidth limit.
-pub(crate) struct ThrottledStream<S> {
+pub(crate) struct BandwidthLimitedStream<S> {
     stream: S,
     link: Option<SimNetworkLink>,
     packet: Bytes,
@@ -68,9 +68,9 @@ pub(crate) struct ThrottledStream<S> {
     arrival: Option<SingleTimerSleep>,
 }
 
-impl<S> ThrottledStream<S> {
-    pub(super) fn new(stream: S, link: Option<SimNetworkLink>) -> ThrottledStream<S> {
-        ThrottledStream {
+impl<S> BandwidthLimitedStream<S> {
+    pub(super) fn new(stream: S, link: Option<SimNetworkLink>) -> BandwidthLimitedStream<S> {
+        BandwidthLimitedStream {
             stream,
             link,
             packet: Bytes::new(),
@@ -79,7 +79,7 @@ impl<S> ThrottledStream<S> {
     }
 }
 
-impl<S: AsyncRead + Unpin> AsyncRead for ThrottledStream<S> {
+impl<S: AsyncRead + Unpin> AsyncRead for BandwidthLimitedStream<S> {
     fn poll_read(
         self: Pin<&mut Self>,
         cx: &mut Context<'_>,
@@ -108,7 +108,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for ThrottledStream<S> {
     }
 }
 
-impl<S: AsyncWrite + Unpin> AsyncWrite for ThrottledStream<S> {
+impl<S: AsyncWrite + Unpin> AsyncWrite for BandwidthLimitedStream<S> {
     fn poll_write(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,

@@ -29,7 +29,7 @@ mod real {
 
 #[cfg(simulated)]
 mod simulated {
-    use super::link::{SimNetworkLink, ThrottledStream};
+    use super::link::{BandwidthLimitedStream, SimNetworkLink};
     use std::cell::{Cell, RefCell};
     use std::collections::BTreeMap;
     use std::net::IpAddr;
@@ -37,7 +37,7 @@ mod simulated {
     use tokio::net::TcpStream;
 
     /// A simulated TCP stream that receives no faster than the bandwidth limit between its two hosts allows.
-    pub(crate) type Socket = ThrottledStream<TcpStream>;
+    pub(crate) type Socket = BandwidthLimitedStream<TcpStream>;
 
     thread_local! {
         static LINKS: RefCell<BTreeMap<(IpAddr, IpAddr), SimNetworkLink>> = RefCell::default();
@@ -80,7 +80,7 @@ mod simulated {
         let link = ends.and_then(|(from, to)| {
             LINKS.with_borrow(|links| links.get(&(from.ip(), to.ip())).cloned())
         });
-        ThrottledStream::new(stream, link)
+        BandwidthLimitedStream::new(stream, link)
     }
 
     /// Sleeps for the simulated CPU time that the member needs to process `rows` database rows.

@@ -10,12 +10,12 @@ const SECTOR: usize = 512;
 /// size, a small database commit consists of seven writes with 25 kB in total.
 #[derive(Debug, Default)]
 pub(super) struct SimWriteBatch {
-    operations: Vec<FileOperation>,
+    operations: Vec<SimFileOperation>,
     bytes: Vec<u8>,
 }
 
 #[derive(Clone, Copy, Debug)]
-enum FileOperation {
+enum SimFileOperation {
     /// A write of `len` bytes at position `offset` in the file. The bytes are stored in the batch's buffer, beginning
     /// at position `start`.
     Write {
@@ -30,7 +30,7 @@ impl SimWriteBatch {
     pub(super) fn write(&mut self, offset: usize, data: &[u8]) {
         let start = self.bytes.len();
         self.bytes.extend_from_slice(data);
-        self.operations.push(FileOperation::Write {
+        self.operations.push(SimFileOperation::Write {
             offset,
             start,
             len: data.len(),
@@ -38,7 +38,7 @@ impl SimWriteBatch {
     }
 
     pub(super) fn set_len(&mut self, len: usize) {
-        self.operations.push(FileOperation::SetLen(len));
+        self.operations.push(SimFileOperation::SetLen(len));
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -54,10 +54,10 @@ impl SimWriteBatch {
     pub(super) fn apply(&self, disk: &mut Vec<u8>) {
         for operation in &self.operations {
             match *operation {
-                FileOperation::Write { offset, start, len } => {
+                SimFileOperation::Write { offset, start, len } => {
                     write(disk, offset, &self.bytes[start..start + len]);
                 }
-                FileOperation::SetLen(len) => disk.resize(len, 0),
+                SimFileOperation::SetLen(len) => disk.resize(len, 0),
             }
         }
     }
@@ -68,7 +68,7 @@ impl SimWriteBatch {
         let mut torn = SimWriteBatch::default();
         for operation in &self.operations {
             match *operation {
-                FileOperation::Write { offset, start, len } => {
+                SimFileOperation::Write { offset, start, len } => {
                     let data = &self.bytes[start..start + len];
                     match rng.below(3) {
                         0 => {}
@@ -82,7 +82,7 @@ impl SimWriteBatch {
                         }
                     }
                 }
-                FileOperation::SetLen(len) => {
+                SimFileOperation::SetLen(len) => {
                     if rng.coin_flip() {
                         torn.set_len(len);
                     }

@@ -1,7 +1,7 @@
 //! The bytes of one file on a simulated disk.
 
 use super::batch::{SimWriteBatch, write};
-use super::space::{AllocatedBlocks, BLOCK};
+use super::space::{AllocatedDiskBlocks, BLOCK};
 use crate::platform::seeded_rng::SeededRng;
 
 #[derive(Debug, Default)]
@@ -12,7 +12,7 @@ pub(super) struct SimFileContent {
     pub(super) durable: Vec<u8>,
     /// The writes and length changes that were made to the file since its last sync.
     pub(super) unsynced: SimWriteBatch,
-    pub(super) space: AllocatedBlocks,
+    pub(super) space: AllocatedDiskBlocks,
 }
 
 impl SimFileContent {

@@ -33,7 +33,7 @@ pub use sim_disk::{DiskCounters, SimDisk};
 pub use slot::{CommitRegisterSlot, REGISTER_BYTES};
 
 use super::random_u64;
-use register::file::CommitRegisterFile;
+use register::file::CommitCounterFile;
 #[cfg(simulated)]
 use sim_file::SimFile;
 use std::fmt;
@@ -185,12 +185,12 @@ impl Disk {
     /// the database before calling this, because the lock on the database file keeps other processes out.
     pub fn register(&self) -> CommitRegister {
         CommitRegister(match &self.0 {
-            RealOrSimulatedDisk::File(path) => register::RealOrSimulatedCommitRegister::File(
-                CommitRegisterFile::new(path.with_extension(REGISTER_EXTENSION)),
+            RealOrSimulatedDisk::File(path) => register::RealOrSimulatedCommitCounterFile::File(
+                CommitCounterFile::new(path.with_extension(REGISTER_EXTENSION)),
             ),
             #[cfg(simulated)]
             RealOrSimulatedDisk::Simulated(disk) => {
-                register::RealOrSimulatedCommitRegister::Simulated {
+                register::RealOrSimulatedCommitCounterFile::Simulated {
                     disk: disk.clone(),
                     epoch: disk.opened_epoch(),
                 }

@@ -13,7 +13,7 @@
 use super::batch::SimWriteBatch;
 use super::content::SimFileContent;
 use super::injected_errors::{DiskOperation, InjectedDiskErrors, io_error};
-use super::sim_register::SimCommitRegister;
+use super::sim_register::SimCommitCounterFile;
 use super::slot::CommitRegisterSlot;
 use crate::platform::seeded_rng::SeededRng;
 use std::collections::VecDeque;
@@ -80,10 +80,10 @@ pub(super) struct SimDiskState {
     /// file is not durable yet.
     durable_store: FileNumber,
     /// File syncs and renames that have been issued but are not durable yet, oldest first.
-    sealed: VecDeque<PendingDiskChange>,
+    pending_changes: VecDeque<PendingDiskChange>,
     /// Sequence number of the oldest change in `sealed`, the queue of syncs and renames that are not durable yet.
     /// Changes are numbered consecutively from the creation of the disk.
-    first_sealed: u64,
+    first_pending_sequence: u64,
     spare: Vec<SimWriteBatch>,
     /// Number of power cuts so far. A file handle stores the value that this field had when the handle was opened.
     /// After the next power cut the two values differ, and all operations on the handle fail.
@@ -100,7 +100,7 @@ pub(super) struct SimDiskState {
     latency_rng: SeededRng,
     crash_rng: SeededRng,
     counters: DiskCounters,
-    register: SimCommitRegister,
+    register: SimCommitCounterFile,
     /// Maximum number of blocks that all files together may use.
     blocks_max: Option<usize>,
     /// Whether a sync has been issued since the last write. This is true as soon as the sync is issued, even if the
@@ -127,8 +127,8 @@ impl SimDisk {
             files: empty_files(),
             store: FIRST_STORE,
             durable_store: FIRST_STORE,
-            sealed: VecDeque::new(),
-            first_sealed: 0,
+            pending_changes: VecDeque::new(),
+            first_pending_sequence: 0,
             spare: Vec::new(),
             epoch: 0,
             opened_epoch: None,
@@ -138,7 +138,7 @@ impl SimDisk {
             latency_rng: SeededRng::new(seeds.next()),
             crash_rng: SeededRng::new(seeds.next()),
             counters: DiskCounters::default(),
-            register: SimCommitRegister::new(seeds.next()),
+            register: SimCommitCounterFile::new(seeds.next()),
             blocks_max: None,
             sync_issued_after_last_write: true,
             injected_errors: InjectedDiskErrors::default(),
@@ -193,9 +193,9 @@ impl SimDisk {
         let state = &mut *state;
         state.cut();
         state.crash_register();
-        let sealed = std::mem::take(&mut state.sealed);
+        let sealed = std::mem::take(&mut state.pending_changes);
         let kept = state.crash_rng.below(sealed.len() as u64 + 1);
-        state.first_sealed += sealed.len() as u64;
+        state.first_pending_sequence += sealed.len() as u64;
         for (index, sealed) in (0_u64..).zip(&sealed) {
             match sealed {
                 PendingDiskChange::Writes(file, batch) if index == kept => {
@@ -230,7 +230,7 @@ impl SimDisk {
     pub fn wipe(&self) {
         let mut state = self.state();
         state.cut();
-        state.sealed.clear();
+        state.pending_changes.clear();
         state.files = empty_files();
         (state.store, state.durable_store) = (FIRST_STORE, FIRST_STORE);
         state.register.wipe();
@@ -241,13 +241,13 @@ impl SimDisk {
     pub(super) async fn barrier(&self) -> io::Result<()> {
         let (epoch, sealed_until, latency, register) = {
             let mut state = self.state();
-            if state.is_cut() {
+            if state.is_powered_off() {
                 return Err(power_cut());
             }
-            if state.sealed.is_empty() {
+            if state.pending_changes.is_empty() {
                 return Ok(());
             }
-            let sealed_until = state.first_sealed + state.sealed.len() as u64;
+            let sealed_until = state.first_pending_sequence + state.pending_changes.len() as u64;
             // The register is on the same device, so this flush also makes its earlier write durable.
             let register = state.register.is_pending();
             (state.epoch, sealed_until, state.random_latency(), register)
@@ -321,7 +321,7 @@ impl SimDisk {
         let mut state = self.begin_operation(self.opened_epoch())?;
         state.store = state.files.len() - 1;
         let named = PendingDiskChange::RenameToStore(state.store);
-        state.sealed.push_back(named);
+        state.pending_changes.push_back(named);
         Ok(())
     }
 
@@ -442,7 +442,7 @@ impl SimDisk {
             let empty = state.spare.pop().unwrap_or_default();
             let full = std::mem::replace(&mut state.files[file].unsynced, empty);
             state
-                .sealed
+                .pending_changes
                 .push_back(PendingDiskChange::Writes(file, full));
         }
         Ok(())
@@ -493,7 +493,7 @@ impl SimDiskState {
 
     /// Returns whether the simulated disk counts as powered off. That is the case if the power has been cut since the
     /// database was last opened, or if the database has never been opened.
-    pub(super) fn is_cut(&self) -> bool {
+    pub(super) fn is_powered_off(&self) -> bool {
         self.opened_epoch != Some(self.epoch)
     }
 
@@ -554,18 +554,19 @@ impl SimDiskState {
         let torn = open.torn(&mut self.fault_rng);
         open.clear();
         if !torn.is_empty() {
-            self.sealed.push_back(PendingDiskChange::Writes(file, torn));
+            self.pending_changes
+                .push_back(PendingDiskChange::Writes(file, torn));
         }
     }
 
     /// Makes pending syncs and renames durable, namely all those whose sequence number is below `until`. Some of them
     /// may be durable already, because another task that waits for the same syncs may have called this function first.
     fn make_durable(&mut self, until: u64) {
-        while self.first_sealed < until {
-            let sealed = self.sealed.pop_front().expect(
+        while self.first_pending_sequence < until {
+            let sealed = self.pending_changes.pop_front().expect(
                 "a pending disk change is removed only by this loop or by a crash, and no crash has happened",
             );
-            self.first_sealed += 1;
+            self.first_pending_sequence += 1;
             let (file, mut batch) = match sealed {
                 PendingDiskChange::Writes(file, batch) => (file, batch),
                 PendingDiskChange::RenameToStore(file) => {

@@ -73,7 +73,7 @@ impl SimDisk {
 
     /// Returns whether the power has been cut since the member last opened its database on this disk.
     pub fn has_no_power(&self) -> bool {
-        self.state().is_cut()
+        self.state().is_powered_off()
     }
 
     /// Returns whether there has been a write since the last sync, so that a power cut now would interrupt a commit.

@@ -8,7 +8,7 @@ use tokio::time::Instant;
 /// counter, which are written alternately. It keeps the durable contents separate from the writes that are not durable
 /// yet.
 #[derive(Debug)]
-pub(super) struct SimCommitRegister {
+pub(super) struct SimCommitCounterFile {
     durable: Option<[CommitRegisterSlot; 2]>,
     next: usize,
     /// The write whose sync is in progress, with the time at which that sync completes.
@@ -17,9 +17,9 @@ pub(super) struct SimCommitRegister {
     rng: SeededRng,
 }
 
-impl SimCommitRegister {
-    pub(super) fn new(seed: u64) -> SimCommitRegister {
-        SimCommitRegister {
+impl SimCommitCounterFile {
+    pub(super) fn new(seed: u64) -> SimCommitCounterFile {
+        SimCommitCounterFile {
             durable: None,
             next: 0,
             pending: None,
@@ -127,10 +127,10 @@ mod tests {
     }
 
     #[test]
-    fn crash_leaves_one_commit_counter_copy_intact_and_drops_queued_write() {
+    fn crash_during_commit_counter_write_leaves_the_other_copy_intact() {
         let mut outcomes = BTreeSet::new();
         for seed in 0..100 {
-            let mut register = SimCommitRegister::new(seed);
+            let mut register = SimCommitCounterFile::new(seed);
             register.replace([1; REGISTER_BYTES]);
             register.set([2; REGISTER_BYTES], later());
             register.finish_sync();
@@ -146,7 +146,7 @@ mod tests {
 
     #[test]
     fn unsynced_commit_counter_write_survives_process_kill() {
-        let mut register = SimCommitRegister::new(1);
+        let mut register = SimCommitCounterFile::new(1);
         assert_eq!(register.read(), None);
         register.replace([1; REGISTER_BYTES]);
         register.set([2; REGISTER_BYTES], later());
@@ -156,7 +156,7 @@ mod tests {
 
     #[test]
     fn synced_commit_counter_write_survives_crash() {
-        let mut register = SimCommitRegister::new(1);
+        let mut register = SimCommitCounterFile::new(1);
         register.replace([1; REGISTER_BYTES]);
         let synced = later();
         register.set([2; REGISTER_BYTES], synced);

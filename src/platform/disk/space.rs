@@ -14,12 +14,12 @@ const ENOSPC: i32 = 28;
 
 /// The allocated blocks of a simulated file.
 #[derive(Debug, Default)]
-pub(super) struct AllocatedBlocks {
+pub(super) struct AllocatedDiskBlocks {
     used: Vec<bool>,
     count: usize,
 }
 
-impl AllocatedBlocks {
+impl AllocatedDiskBlocks {
     /// Returns the number of allocated blocks.
     pub(super) fn count(&self) -> usize {
         self.count
@@ -64,8 +64,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn full_disk_accepts_writes_to_allocated_blocks() {
-        let mut space = AllocatedBlocks::default();
+    fn full_disk_still_allows_overwriting_blocks_that_are_already_allocated() {
+        let mut space = AllocatedDiskBlocks::default();
         space.allocate(0..BLOCK + 1, 2).unwrap();
         space.allocate(10..BLOCK * 2, 0).unwrap();
         space.allocate(BLOCK * 7..BLOCK * 8, 1).unwrap();

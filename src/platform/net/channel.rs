@@ -40,11 +40,11 @@ struct ChannelInner {
     tls: Option<ClientTls>,
     /// Lock that a call holds while it opens the connection, so that concurrent calls share one connection attempt.
     dialing: tokio::sync::Mutex<()>,
-    state: Mutex<ChannelState>,
+    state: Mutex<ChannelConnectionState>,
 }
 
 #[derive(Default)]
-struct ChannelState {
+struct ChannelConnectionState {
     connection: Option<ClientConnection>,
     /// Number of connection attempts so far. The value also serves as the sequence number of the current connection.
     dials: u64,
@@ -52,7 +52,7 @@ struct ChannelState {
     failure: Option<Status>,
 }
 
-impl ChannelState {
+impl ChannelConnectionState {
     fn sender(&self) -> Option<(u64, SendRequest<Body>)> {
         let connection = self.connection.as_ref()?;
         (!connection.sender.is_closed()).then(|| (self.dials, connection.sender.clone()))
@@ -92,13 +92,13 @@ impl Channel {
         options: ChannelOptions,
         tls: Option<ClientTls>,
     ) -> Channel {
-        Channel::with_progress(addresses, options, false, tls)
+        Channel::with_keepalive_mode(addresses, options, false, tls)
     }
 
     /// Creates a channel in the same way as [`Channel::to_any`], but lets the caller choose how keepalive works. If
     /// `counts_progress` is true, any received data counts as proof that the connection is alive, even if the
     /// acknowledgement of a ping is late.
-    pub(crate) fn with_progress(
+    pub(crate) fn with_keepalive_mode(
         addresses: Vec<String>,
         options: ChannelOptions,
         counts_progress: bool,
@@ -161,7 +161,7 @@ impl Channel {
 }
 
 impl ChannelInner {
-    fn state(&self) -> MutexGuard<'_, ChannelState> {
+    fn state(&self) -> MutexGuard<'_, ChannelConnectionState> {
         // No code panics while holding the lock, and the state is consistent between any two statements.
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }

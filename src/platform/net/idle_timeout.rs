@@ -21,10 +21,10 @@ const PING_TIMEOUT_FACTOR: u32 = 100;
 /// A stream whose reads fail once no byte has arrived for a given time.
 pub(super) struct IdleTimeoutStream<S> {
     stream: S,
-    deadline: Option<IdleDeadline>,
+    deadline: Option<IdleTimeoutState>,
 }
 
-struct IdleDeadline {
+struct IdleTimeoutState {
     limit: Duration,
     last_read: Instant,
     /// Timer for the idle timeout. Resetting the timer after every read would be costly. Instead it is left to fire,
@@ -46,7 +46,7 @@ impl<S> IdleTimeoutStream<S> {
             return (IdleTimeoutStream { stream, deadline }, keepalive);
         };
         let limit = interval + timeout;
-        let deadline = Some(IdleDeadline {
+        let deadline = Some(IdleTimeoutState {
             limit,
             last_read: Instant::now(),
             timer: SingleTimerSleep::new(limit),

@@ -2,13 +2,13 @@
 //!
 //! The first bytes of a connection select the protocol: HTTP/2, or HTTP/1.1 if [`ServeOptions::http1`] is set.
 
-use super::first_bytes::{HttpVersion, ProtocolDetectedStream};
+use super::first_bytes::{HttpVersion, StreamWithKnownHttpVersion};
 use super::idle_timeout::IdleTimeoutStream;
-use super::runtime::CoalescingExecutor;
+use super::runtime::WriteCoalescingExecutor;
 use super::tls::common_name;
 use super::{FlushFilterStream, HyperTimer, Keepalive, Listener, ServerTls};
 use crate::platform::cost::{Socket, socket};
-use crate::platform::traffic::{CountingStream, TrafficCounters};
+use crate::platform::traffic::{ByteCountingStream, TrafficCounters};
 use crate::platform::{WatchedValue, WatchedValueSetter, watched};
 use hyper::server::conn::{http1, http2};
 use hyper_util::rt::TokioIo;
@@ -176,7 +176,7 @@ async fn accept(
                         match connection.await {
                             Ok(()) => {}
                             // A port check disconnects without sending anything, which deserves no warning.
-                            Err(ConnectionError::Tls(error)) if error.kind() != ErrorKind::UnexpectedEof => {
+                            Err(ServerConnectionError::Tls(error)) if error.kind() != ErrorKind::UnexpectedEof => {
                                 tracing::warn!(%peer, %error, "rejected connection");
                             }
                             Err(error) => tracing::debug!(%peer, %error, "connection ended"),
@@ -212,11 +212,14 @@ async fn serve_stream(
     app: axum::Router,
     mut options: ServeOptions,
     drain: WatchedValue<bool>,
-) -> Result<(), ConnectionError> {
+) -> Result<(), ServerConnectionError> {
     let (stream, pings) =
         IdleTimeoutStream::new(socket(stream), options.keepalive, options.counts_progress);
     options.keepalive = pings;
-    let stream = FlushFilterStream::new(CountingStream::new(stream, Arc::clone(&options.traffic)));
+    let stream = FlushFilterStream::new(ByteCountingStream::new(
+        stream,
+        Arc::clone(&options.traffic),
+    ));
     let Some(tls) = options.tls.clone() else {
         return serve_connection(stream, app, options, drain).await;
     };
@@ -225,14 +228,14 @@ async fn serve_stream(
 }
 
 async fn serve_tls(
-    stream: FlushFilterStream<CountingStream<IdleTimeoutStream<Socket>>>,
+    stream: FlushFilterStream<ByteCountingStream<IdleTimeoutStream<Socket>>>,
     tls: ServerTls,
     app: axum::Router,
     mut options: ServeOptions,
     drain: WatchedValue<bool>,
-) -> Result<(), ConnectionError> {
+) -> Result<(), ServerConnectionError> {
     let handshake = tokio::time::timeout(options.handshake_timeout, tls.accept(stream)).await;
-    let stream = handshake.map_err(|_| ConnectionError::HandshakeTimeout)??;
+    let stream = handshake.map_err(|_| ServerConnectionError::HandshakeTimeout)??;
     let Some(name) = common_name(stream.get_ref().1) else {
         return serve_connection(stream, app, options, drain).await;
     };
@@ -244,7 +247,7 @@ async fn serve_tls(
 
 /// The reason why a connection ended before its client closed it.
 #[derive(Debug, thiserror::Error)]
-enum ConnectionError {
+enum ServerConnectionError {
     #[error("TLS handshake timed out")]
     HandshakeTimeout,
     #[error("TLS: {0}")]
@@ -271,19 +274,19 @@ async fn serve_connection(
     app: axum::Router,
     options: ServeOptions,
     drain: WatchedValue<bool>,
-) -> Result<(), ConnectionError> {
+) -> Result<(), ServerConnectionError> {
     let detected = tokio::select! {
         biased;
-        detected = ProtocolDetectedStream::detect_protocol(stream, options.handshake_timeout) => detected,
+        detected = StreamWithKnownHttpVersion::detect_protocol(stream, options.handshake_timeout) => detected,
         // A client that has not sent a request yet has nothing to drain.
         _ = drain.wait_for(|drain| *drain) => return Ok(()),
     };
-    let (protocol, io) = detected.map_err(ConnectionError::ProtocolDetection)?;
+    let (protocol, io) = detected.map_err(ServerConnectionError::ProtocolDetection)?;
     let io = TokioIo::new(io);
     match protocol {
         HttpVersion::Http2 => {
             let service = TowerToHyperService::new(app);
-            let coalescing = CoalescingExecutor::default();
+            let coalescing = WriteCoalescingExecutor::default();
             let builder = http2_builder(&options, coalescing.clone());
             // Box the future, or the task of every HTTP/1.1 connection would reserve memory for it too.
             let mut connection = Box::pin(builder.serve_connection(io, service));
@@ -292,7 +295,7 @@ async fn serve_connection(
             Ok(Box::pin(coalescing.drive(served)).await?)
         }
         HttpVersion::Http1 => {
-            let app = options.http1.ok_or(ConnectionError::Http1)?;
+            let app = options.http1.ok_or(ServerConnectionError::Http1)?;
             let service = TowerToHyperService::new(app);
             let mut builder = http1::Builder::new();
             builder
@@ -308,8 +311,8 @@ async fn serve_connection(
 
 fn http2_builder(
     options: &ServeOptions,
-    executor: CoalescingExecutor,
-) -> http2::Builder<CoalescingExecutor> {
+    executor: WriteCoalescingExecutor,
+) -> http2::Builder<WriteCoalescingExecutor> {
     let mut builder = http2::Builder::new(executor);
     builder
         .timer(HyperTimer)

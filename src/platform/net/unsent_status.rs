@@ -10,16 +10,16 @@ pub const UNSENT: &str = "not sent: ";
 /// the request may have been executed, regardless of the status code.
 pub fn is_unsent(status: &Status) -> bool {
     // Check the error source, which a server cannot forge, rather than the message.
-    std::error::Error::source(status).is_some_and(|source| source.is::<UnsentMarker>())
+    std::error::Error::source(status).is_some_and(|source| source.is::<UnsentRequestMarker>())
 }
 
 /// Returns a copy of the error `status` with a marker which says that the request was never sent.
 pub(super) fn mark_unsent(status: &Status) -> Status {
     let mut marked = Status::new(status.code(), format!("{UNSENT}{}", status.message()));
-    marked.set_source(Arc::new(UnsentMarker));
+    marked.set_source(Arc::new(UnsentRequestMarker));
     marked
 }
 
 #[derive(Debug, thiserror::Error)]
 #[error("the request never left this process")]
-struct UnsentMarker;
+struct UnsentRequestMarker;

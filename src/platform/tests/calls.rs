@@ -94,7 +94,7 @@ fn idle_connection_without_keepalive_sends_nothing() {
 }
 
 #[test]
-fn same_seed_gives_same_run_and_different_seeds_differ() {
+fn simulation_run_is_determined_by_its_seed() {
     let run = |seed| {
         simulate(seed, 0.01, || async {
             let start = Instant::now();

@@ -1,7 +1,7 @@
 //! Tests of client and server deadlines, and of whether a timed-out call may have been executed.
 
 use super::fixture::{TestServer, UnresponsiveServerFault, client, simulate, sleep_ms};
-use super::probe::{CountingTestService, item};
+use super::probe::{CallCountingTestService, item};
 use crate::platform::{grpc_timeout, is_unsent, with_deadline};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -60,7 +60,7 @@ fn client_deadline_fails_the_call_and_cancels_the_handler() {
 fn server_enforces_grpc_timeout_even_if_the_client_does_not() {
     use tower::Service;
     simulate(1, 0.0, || async {
-        let probe = CountingTestService::default();
+        let probe = CallCountingTestService::default();
         // Call the router directly, so that no client enforces the deadline. The body is the 5-byte gRPC prefix and
         // field 2 (`delay_ms`) = 60 000.
         let body: &'static [u8] = &[0, 0, 0, 0, 4, 0x10, 0xe0, 0xd4, 0x03];
@@ -103,7 +103,7 @@ fn deadline_covers_entire_streaming_call() {
 }
 
 #[test]
-fn timed_out_call_is_reported_as_unsent_only_if_it_never_connected() {
+fn timed_out_call_counts_as_unsent_only_if_no_connection_was_made() {
     simulate(1, 0.0, || async {
         let server = TestServer::new(None).await;
         let mut client = client(None);

@@ -10,7 +10,7 @@ use tokio::time::Instant;
 const BLOCK: usize = 4_096;
 
 /// Opens the database file on `sim` and writes one block in which every byte is 7. Waits until that block is durable.
-async fn one_block(sim: &SimDisk) -> (Disk, DiskFile) {
+async fn open_file_with_one_block(sim: &SimDisk) -> (Disk, DiskFile) {
     let disk = Disk::simulated(sim.clone());
     let backend = disk.backend().unwrap();
     backend.write(0, &[7; BLOCK]).unwrap();
@@ -26,10 +26,10 @@ fn content(backend: &DiskFile) -> Vec<u8> {
 }
 
 #[test]
-fn injected_write_errors_fail_exactly_n_writes_and_leave_data_unchanged() {
+fn injected_write_error_fails_the_given_number_of_writes_without_changing_data() {
     simulate(1, 0.0, || async {
         let sim = SimDisk::new(1);
-        let (disk, backend) = one_block(&sim).await;
+        let (disk, backend) = open_file_with_one_block(&sim).await;
         sim.set_failing(DiskOperation::Write, Some(2));
         let failed = backend.write(0, &[1]).unwrap_err();
         assert_eq!(failed.raw_os_error(), Some(5), "{failed}");
@@ -50,12 +50,12 @@ fn injected_write_errors_fail_exactly_n_writes_and_leave_data_unchanged() {
 }
 
 #[test]
-fn failed_sync_persists_only_some_sectors_and_the_rest_is_never_retried() {
+fn sectors_lost_by_a_failed_sync_are_not_written_by_later_syncs() {
     let mut kept = std::collections::BTreeSet::new();
     for seed in 0..60 {
         kept.insert(simulate(seed, 0.0, move || async move {
             let sim = SimDisk::new(seed);
-            let (disk, backend) = one_block(&sim).await;
+            let (disk, backend) = open_file_with_one_block(&sim).await;
             sim.set_failing(DiskOperation::Sync, Some(1));
             backend.write(0, &[1; 1_024]).unwrap();
             let failed = backend.sync_data().unwrap_err();
@@ -83,7 +83,7 @@ fn failed_sync_persists_only_some_sectors_and_the_rest_is_never_retried() {
 fn full_disk_rejects_only_writes_to_new_blocks() {
     simulate(1, 0.0, || async {
         let sim = SimDisk::new(1);
-        let (_disk, backend) = one_block(&sim).await;
+        let (_disk, backend) = open_file_with_one_block(&sim).await;
         sim.set_room(Some(BLOCK));
         backend.set_len(100 * BLOCK as u64).unwrap();
         backend.write(9, &[1; 50]).unwrap();
@@ -102,7 +102,7 @@ fn sync_on_stalled_disk_waits_until_disk_resumes_or_power_is_cut() {
     simulate(1, 0.0, || async {
         for cut in [false, true] {
             let sim = SimDisk::new(1);
-            let (disk, backend) = one_block(&sim).await;
+            let (disk, backend) = open_file_with_one_block(&sim).await;
             sim.set_stalled(true);
             backend.write(0, &[1]).unwrap();
             backend.sync_data().unwrap();
@@ -122,12 +122,12 @@ fn sync_on_stalled_disk_waits_until_disk_resumes_or_power_is_cut() {
 }
 
 #[test]
-fn bit_rot_corrupts_only_written_blocks_and_survives_crash() {
+fn bit_rot_permanently_corrupts_only_blocks_that_were_written() {
     simulate(1, 0.0, || async {
         let sim = SimDisk::new(1);
         assert_eq!(sim.rot(3), 0, "an empty disk has no bytes to corrupt");
         assert!(!sim.is_rotten());
-        let (disk, backend) = one_block(&sim).await;
+        let (disk, backend) = open_file_with_one_block(&sim).await;
         // A hole has no allocated blocks, so it cannot be corrupted.
         backend.set_len(100 * BLOCK as u64).unwrap();
         backend.sync_data().unwrap();
@@ -146,7 +146,7 @@ fn bit_rot_corrupts_only_written_blocks_and_survives_crash() {
 fn scheduled_power_cut_wakes_tasks_that_wait_for_it() {
     simulate(1, 0.0, || async {
         let sim = SimDisk::new(1);
-        let (_disk, backend) = one_block(&sim).await;
+        let (_disk, backend) = open_file_with_one_block(&sim).await;
         sim.set_fuse(Some(1));
         let waiting = {
             let sim = sim.clone();

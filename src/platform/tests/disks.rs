@@ -23,7 +23,7 @@ fn offset(block: u64) -> u64 {
 
 /// Opens the database file on `sim` and fills it with a header followed by four blocks of zeros. Waits until this
 /// content is durable.
-async fn four_blocks(sim: &SimDisk) -> (Disk, DiskFile) {
+async fn open_file_with_four_blocks(sim: &SimDisk) -> (Disk, DiskFile) {
     let disk = Disk::simulated(sim.clone());
     let backend = disk.backend().unwrap();
     backend.set_len(offset(4)).unwrap();
@@ -58,12 +58,12 @@ fn database_file_is_emptied_only_if_its_creation_was_interrupted() {
 }
 
 #[test]
-fn crash_keeps_all_completed_syncs_and_a_prefix_of_pending_ones() {
+fn crash_keeps_completed_syncs_and_loses_the_newest_pending_syncs_first() {
     let mut outcomes = std::collections::BTreeSet::new();
     for seed in 0..200 {
         outcomes.insert(simulate(seed, 0.0, move || async move {
             let sim = SimDisk::new(seed);
-            let (disk, backend) = four_blocks(&sim).await;
+            let (disk, backend) = open_file_with_four_blocks(&sim).await;
             put(&backend, 0, 1);
             backend.sync_data().unwrap();
             disk.barrier().await.unwrap();
@@ -102,10 +102,10 @@ fn crash_keeps_all_completed_syncs_and_a_prefix_of_pending_ones() {
 }
 
 #[test]
-fn waiting_for_durability_covers_only_pending_syncs_and_fails_on_power_cut() {
+fn durability_wait_blocks_until_pending_syncs_finish_or_power_is_cut() {
     simulate(1, 0.0, || async {
         let sim = SimDisk::new(1);
-        let (disk, backend) = four_blocks(&sim).await;
+        let (disk, backend) = open_file_with_four_blocks(&sim).await;
         let before = sim.fingerprint();
         let start = Instant::now();
         disk.barrier().await.unwrap();
@@ -149,10 +149,10 @@ fn waiting_for_durability_covers_only_pending_syncs_and_fails_on_power_cut() {
 }
 
 #[test]
-fn power_is_cut_after_n_disk_operations_and_only_those_are_counted() {
+fn scheduled_power_cut_happens_after_the_given_number_of_disk_operations() {
     simulate(1, 0.0, || async {
         let sim = SimDisk::new(1);
-        let (disk, backend) = four_blocks(&sim).await;
+        let (disk, backend) = open_file_with_four_blocks(&sim).await;
         let before = sim.counters();
         sim.set_fuse(Some(2));
         put(&backend, 0, 1);

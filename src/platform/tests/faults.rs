@@ -11,7 +11,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::Code;
 
 #[test]
-fn server_kill_fails_open_calls_and_channel_recovers_after_restart() {
+fn calls_fail_when_the_server_is_killed_and_succeed_after_its_restart() {
     for seed in 0..5 {
         simulate(seed, 0.0, || async {
             let server = TestServer::new(None).await;
@@ -51,7 +51,7 @@ fn server_kill_fails_open_calls_and_channel_recovers_after_restart() {
 }
 
 #[test]
-fn keepalive_detects_unresponsive_server_and_channel_recovers_afterwards() {
+fn keepalive_detects_an_unresponsive_server_and_the_client_reconnects_later() {
     for fault in UnresponsiveServerFault::ALL {
         for seed in 0..5 {
             simulate(seed, 0.0, move || async move {
@@ -91,7 +91,7 @@ fn keepalive_detects_unresponsive_server_and_channel_recovers_afterwards() {
 }
 
 #[test]
-fn without_keepalive_call_to_unresponsive_server_hangs_until_channel_reset() {
+fn call_to_an_unresponsive_server_hangs_if_keepalive_is_disabled() {
     for fault in UnresponsiveServerFault::ALL {
         simulate(1, 0.0, move || async move {
             let server = TestServer::new(None).await;
@@ -121,7 +121,7 @@ fn without_keepalive_call_to_unresponsive_server_hangs_until_channel_reset() {
 }
 
 #[test]
-fn server_keepalive_cancels_handlers_of_unreachable_client() {
+fn server_cancels_calls_when_keepalive_finds_the_client_unreachable() {
     for fault in [
         UnresponsiveServerFault::Partition,
         UnresponsiveServerFault::RequestsLost,
@@ -141,7 +141,7 @@ fn server_keepalive_cancels_handlers_of_unreachable_client() {
 }
 
 #[test]
-fn cancelled_call_drops_its_handler_and_keeps_the_connection() {
+fn cancelling_a_call_stops_its_handler_without_closing_the_connection() {
     simulate(1, 0.0, || async {
         let server = TestServer::new(None).await;
         let mut client = client(None);

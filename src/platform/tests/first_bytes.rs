@@ -24,7 +24,7 @@ async fn closed_after(chunks: &[&[u8]]) -> Duration {
 }
 
 #[test]
-fn incomplete_http2_preface_times_out_and_http1_connection_is_closed() {
+fn server_closes_connections_that_do_not_complete_the_http2_preface() {
     simulate(1, 0.0, || async {
         let _server = TestServer::new(None).await;
         let preface: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";

@@ -1,6 +1,6 @@
 //! Test fixture: a simulated network with one server and one client.
 
-use super::probe::{CountingTestService, ProbeClient};
+use super::probe::{CallCountingTestService, ProbeClient};
 use crate::platform::{Channel, ChannelOptions, Keepalive, ServeOptions, bind, serve};
 use madsim::net::NetSim;
 use madsim::runtime::{Handle, NodeHandle};
@@ -38,7 +38,7 @@ where
 /// A simulated server that a test can kill, restart or cut off from the network. It runs the test gRPC service. A test
 /// can read how many RPC handlers of that service have started, finished or been cancelled.
 pub(super) struct TestServer {
-    pub(super) probe: CountingTestService,
+    pub(super) probe: CallCountingTestService,
     pub(super) node: NodeHandle,
     stop: watch::Sender<bool>,
     /// Number of times that the server's accept loop has returned.
@@ -47,7 +47,7 @@ pub(super) struct TestServer {
 
 impl TestServer {
     pub(super) async fn new(server_pings: Option<Keepalive>) -> TestServer {
-        let probe = CountingTestService::default();
+        let probe = CallCountingTestService::default();
         let (stop, stop_signal) = watch::channel(false);
         let (stops, stopped) = watch::channel(0);
         let options = ServeOptions {
@@ -138,7 +138,7 @@ impl UnresponsiveServerFault {
 }
 
 async fn run_server(
-    probe: CountingTestService,
+    probe: CallCountingTestService,
     options: ServeOptions,
     mut stop: watch::Receiver<bool>,
     stops: watch::Sender<u64>,

@@ -1,6 +1,6 @@
 //! Tests for the real build: calls over a loopback socket, and errors from real ports and files.
 
-use super::probe::{CountingTestService, ProbeClient, item};
+use super::probe::{CallCountingTestService, ProbeClient, item};
 use crate::platform::{
     Channel, ChannelOptions, Clock, Disk, Keepalive, ServeOptions, bind, blocking, is_unsent,
     random_bytes, random_u64, serve, with_deadline,
@@ -17,7 +17,7 @@ fn any_port() -> SocketAddr {
 }
 
 #[tokio::test]
-async fn all_call_types_work_over_loopback_and_server_stops_on_signal() {
+async fn unary_and_streaming_calls_work_over_a_real_loopback_connection() {
     let keepalive = Some(Keepalive {
         interval: Duration::from_secs(1),
         timeout: Duration::from_secs(1),
@@ -29,7 +29,7 @@ async fn all_call_types_work_over_loopback_and_server_stops_on_signal() {
         keepalive,
         ..ServeOptions::default()
     };
-    let probe = CountingTestService::default();
+    let probe = CallCountingTestService::default();
     let server = tokio::spawn(serve(listener, probe.router(), options, stop_signal));
     let options = ChannelOptions {
         keepalive,
@@ -81,7 +81,7 @@ async fn bind_error_names_the_address_in_use() {
 }
 
 #[tokio::test]
-async fn database_file_is_locked_while_open_and_keeps_commits() {
+async fn database_file_is_locked_while_open_and_keeps_committed_data() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("member/store.redb");
     let disk = Disk::file(path.clone());

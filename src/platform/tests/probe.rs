@@ -13,7 +13,7 @@ pub(super) use pb::probe_client::ProbeClient;
 /// A gRPC service for tests. It counts how many of its RPC handlers have started, finished and been cancelled. Clones
 /// share the counters.
 #[derive(Clone, Default)]
-pub(super) struct CountingTestService(Arc<RpcHandlerCounts>);
+pub(super) struct CallCountingTestService(Arc<RpcHandlerCounts>);
 
 #[derive(Default)]
 struct RpcHandlerCounts {
@@ -22,7 +22,7 @@ struct RpcHandlerCounts {
     abandoned: AtomicU64,
 }
 
-impl CountingTestService {
+impl CallCountingTestService {
     /// Returns the number of handlers that have started.
     pub(super) fn started(&self) -> u64 {
         self.0.started.load(Relaxed)
@@ -79,7 +79,7 @@ impl Drop for RpcHandlerGuard {
 }
 
 #[tonic::async_trait]
-impl pb::probe_server::Probe for CountingTestService {
+impl pb::probe_server::Probe for CallCountingTestService {
     async fn echo(&self, request: Request<Item>) -> Result<Response<Item>, Status> {
         let running = self.begin();
         let item = request.into_inner();

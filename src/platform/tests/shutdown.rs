@@ -7,7 +7,7 @@ use std::time::Duration;
 use tonic::Code;
 
 #[test]
-fn graceful_stop_finishes_open_calls_and_channel_reconnects() {
+fn graceful_stop_lets_open_calls_finish_and_the_client_reconnects_later() {
     for seed in 0..5 {
         simulate(seed, 0.0, || async {
             let mut server = TestServer::new(None).await;
@@ -59,7 +59,7 @@ fn unfinished_call_is_aborted_after_the_grace_period() {
 }
 
 #[test]
-fn call_reported_as_unsent_during_shutdown_was_never_executed() {
+fn server_never_executes_a_call_that_failed_as_unsent_during_shutdown() {
     // Start calls at many points around the stop. Each one succeeds, is reported as unsent, or has an unknown outcome.
     // The server must have started all successful calls, and none of the unsent ones.
     let mut retried_or_refused = 0;

@@ -14,7 +14,7 @@ const COMMITS_MAX: u64 = 40;
 
 /// Selects when the crash test treats a written row as acknowledged: before or after the row has become durable.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum RowAckPolicy {
+enum WriteAcknowledgementTiming {
     AfterDurable,
     /// Acknowledges each row before the row has become durable. This is a deliberate bug, which the crash test must
     /// detect.
@@ -24,7 +24,7 @@ enum RowAckPolicy {
 /// The rows that the test expects in the database after a crash. Acknowledged rows must be present. Rows whose commit
 /// was still in progress may be present or missing.
 #[derive(Default)]
-struct ExpectedRows {
+struct ExpectedRowsAfterCrash {
     acknowledged: BTreeMap<u64, Vec<u8>>,
     /// Rows whose commit has started but which are not acknowledged yet, in commit order.
     in_flight: Vec<(u64, Vec<u8>)>,
@@ -41,7 +41,7 @@ struct CrashTestOutcome {
     fingerprint: u64,
 }
 
-impl ExpectedRows {
+impl ExpectedRowsAfterCrash {
     fn acknowledge_all(&mut self) {
         self.acknowledged.extend(self.in_flight.drain(..));
     }
@@ -101,8 +101,8 @@ async fn write_rows(
     database: &Database,
     disk: &Disk,
     rng: &mut SeededRng,
-    expected: &mut ExpectedRows,
-    acknowledge: RowAckPolicy,
+    expected: &mut ExpectedRowsAfterCrash,
+    acknowledge: WriteAcknowledgementTiming,
 ) {
     for _ in 0..COMMITS_MAX {
         // One barrier may cover several commits.
@@ -116,7 +116,7 @@ async fn write_rows(
                 return;
             }
         }
-        if acknowledge == RowAckPolicy::BeforeDurable {
+        if acknowledge == WriteAcknowledgementTiming::BeforeDurable {
             expected.acknowledge_all();
         }
         if disk.barrier().await.is_err() {
@@ -126,11 +126,14 @@ async fn write_rows(
     }
 }
 
-async fn torture(seed: u64, acknowledge: RowAckPolicy) -> CrashTestOutcome {
+async fn torture(seed: u64, acknowledge: WriteAcknowledgementTiming) -> CrashTestOutcome {
     let mut rng = SeededRng::new(!seed);
     let sim = SimDisk::new(seed);
     let disk = Disk::simulated(sim.clone());
-    let (mut expected, mut outcome) = (ExpectedRows::default(), CrashTestOutcome::default());
+    let (mut expected, mut outcome) = (
+        ExpectedRowsAfterCrash::default(),
+        CrashTestOutcome::default(),
+    );
     for boot in 0..=BOOTS {
         let database = Database::builder()
             .create_with_backend(disk.backend().unwrap())
@@ -163,15 +166,15 @@ async fn torture(seed: u64, acknowledge: RowAckPolicy) -> CrashTestOutcome {
     outcome
 }
 
-fn torture_all(seeds: u64, acknowledge: RowAckPolicy) -> Vec<CrashTestOutcome> {
+fn torture_all(seeds: u64, acknowledge: WriteAcknowledgementTiming) -> Vec<CrashTestOutcome> {
     (0..seeds)
         .map(|seed| simulate(seed, 0.0, move || torture(seed, acknowledge)))
         .collect()
 }
 
 #[test]
-fn rows_acknowledged_after_their_sync_completes_survive_power_cuts() {
-    let outcomes = torture_all(200, RowAckPolicy::AfterDurable);
+fn rows_acknowledged_after_a_completed_sync_survive_power_cuts() {
+    let outcomes = torture_all(200, WriteAcknowledgementTiming::AfterDurable);
     for (seed, outcome) in outcomes.iter().enumerate() {
         assert_eq!(outcome.lost, 0, "seed {seed}: {outcome:?}");
     }
@@ -186,13 +189,13 @@ fn rows_acknowledged_after_their_sync_completes_survive_power_cuts() {
 }
 
 #[test]
-fn acknowledging_rows_before_their_sync_completes_loses_some() {
-    let outcomes = torture_all(20, RowAckPolicy::BeforeDurable);
+fn power_cuts_lose_rows_that_were_acknowledged_before_being_durable() {
+    let outcomes = torture_all(20, WriteAcknowledgementTiming::BeforeDurable);
     assert!(outcomes.iter().any(|outcome| outcome.lost > 0));
 }
 
 #[test]
 fn same_seed_gives_identical_disk_contents() {
-    let outcomes = || torture_all(5, RowAckPolicy::AfterDurable);
+    let outcomes = || torture_all(5, WriteAcknowledgementTiming::AfterDurable);
     assert_eq!(outcomes(), outcomes());
 }

@@ -1,7 +1,7 @@
 //! Nested blocks of the configuration file, and the flags that their keys map to.
 
 /// A top-level key of the configuration file that contains nested keys, such as `peer-transport-security`.
-pub(super) struct ConfigBlock {
+pub(super) struct NestedConfigBlock {
     key: &'static str,
     /// The keys that may appear inside this block of the configuration file. Each element is a pair of a YAML key and
     /// the name of the flag that the key sets.
@@ -10,8 +10,8 @@ pub(super) struct ConfigBlock {
 
 /// All blocks of the configuration file that contain nested keys, such as `peer-transport-security`. Some flags can be
 /// set in two blocks. For such a flag, error messages name the block that comes first in this list.
-const BLOCKS: [ConfigBlock; 4] = [
-    ConfigBlock {
+const BLOCKS: [NestedConfigBlock; 4] = [
+    NestedConfigBlock {
         key: "peer-transport-security",
         flags: &[
             ("cert-file", "peer-cert-file"),
@@ -31,7 +31,7 @@ const BLOCKS: [ConfigBlock; 4] = [
             ),
         ],
     },
-    ConfigBlock {
+    NestedConfigBlock {
         key: "client-transport-security",
         flags: &[
             ("cert-file", "cert-file"),
@@ -52,14 +52,14 @@ const BLOCKS: [ConfigBlock; 4] = [
             ),
         ],
     },
-    ConfigBlock {
+    NestedConfigBlock {
         key: "socket-options",
         flags: &[
             ("reuse-port", "socket-reuse-port"),
             ("reuse-address", "socket-reuse-address"),
         ],
     },
-    ConfigBlock {
+    NestedConfigBlock {
         key: "discovery-config",
         flags: &[
             ("endpoints", "discovery-endpoints"),
@@ -69,7 +69,7 @@ const BLOCKS: [ConfigBlock; 4] = [
 ];
 
 /// Returns the block with the top-level key `key`.
-pub(super) fn find(key: &str) -> Option<&'static ConfigBlock> {
+pub(super) fn find(key: &str) -> Option<&'static NestedConfigBlock> {
     BLOCKS.iter().find(|block| block.key == key)
 }
 
@@ -77,11 +77,12 @@ pub(super) fn find(key: &str) -> Option<&'static ConfigBlock> {
 /// configuration file. Returns `None` if the flag belongs at the top level of the file. etcd does not read a flag from
 /// the top level if the flag belongs in a block.
 pub(super) fn containing_block(name: &str) -> Option<&'static str> {
-    let contains_flag = |block: &&ConfigBlock| block.flags.iter().any(|(_, flag)| *flag == name);
+    let contains_flag =
+        |block: &&NestedConfigBlock| block.flags.iter().any(|(_, flag)| *flag == name);
     BLOCKS.iter().find(contains_flag).map(|block| block.key)
 }
 
-impl ConfigBlock {
+impl NestedConfigBlock {
     /// Returns the name of the flag that the YAML `key` sets when it appears inside this block. The full name of the
     /// flag is also accepted as `key`, because some etcd guides use that form.
     pub(super) fn flag(&self, key: &str) -> Option<&'static str> {

@@ -6,8 +6,8 @@ mod tests;
 mod text;
 mod yaml;
 
-use crate::args::input::{FlagInput, FlagSource};
-use crate::args::table::{self, FlagDefinition, FlagType};
+use crate::args::input::{FlagValueSource, GivenFlagValue};
+use crate::args::table::{self, FlagDefinition, FlagValueType};
 use std::path::Path;
 use yaml::{YamlEntry, YamlLocation, YamlValue};
 
@@ -15,7 +15,7 @@ use yaml::{YamlEntry, YamlLocation, YamlValue};
 ///
 /// # Errors
 /// Returns a message that describes the problem, with line and column if they are known.
-pub(crate) fn read(path: &Path) -> Result<Vec<FlagInput>, String> {
+pub(crate) fn read(path: &Path) -> Result<Vec<GivenFlagValue>, String> {
     let text = text::read(path)?;
     let file = ConfigFilePath(path.display().to_string().escape_debug().to_string());
     let entries =
@@ -43,13 +43,13 @@ pub(crate) fn read(path: &Path) -> Result<Vec<FlagInput>, String> {
 /// Returns a default value for `advertise-client-urls` if the configuration file sets `listen-client-urls` but does not
 /// set `advertise-client-urls`. Returns `None` otherwise. This follows etcd, which accepts that combination in a
 /// configuration file although it rejects it on the command line.
-fn default_advertise_urls(given: &[FlagInput]) -> Option<FlagInput> {
+fn default_advertise_urls(given: &[GivenFlagValue]) -> Option<GivenFlagValue> {
     let find = |name: &str| given.iter().find(|given| given.flag.name == name);
     let (listen_urls, name) = (find("listen-client-urls")?, "advertise-client-urls");
     if find(name).is_some() {
         return None;
     }
-    Some(FlagInput {
+    Some(GivenFlagValue {
         flag: table::find(name)?,
         name: name.to_owned(),
         value: "http://localhost:2379".into(),
@@ -65,9 +65,9 @@ impl ConfigFilePath {
         format!("{reason} ({})", self.source(location))
     }
 
-    fn source(&self, YamlLocation { line, column }: YamlLocation) -> FlagSource {
+    fn source(&self, YamlLocation { line, column }: YamlLocation) -> FlagValueSource {
         let path = self.0.clone();
-        FlagSource::File { path, line, column }
+        FlagValueSource::File { path, line, column }
     }
 
     /// Returns the flag name for a top-level YAML key, or `None` if that flag is not allowed in a configuration file.
@@ -93,7 +93,7 @@ impl ConfigFilePath {
         &self,
         entry: &YamlEntry,
         name: Option<&str>,
-    ) -> Result<Option<FlagInput>, String> {
+    ) -> Result<Option<GivenFlagValue>, String> {
         let key = entry.key.escape_debug();
         let Some((name, flag)) = name.and_then(|name| Some((name, table::find(name)?))) else {
             return Err(self.error(entry.location, &format!("unknown key '{key}'")));
@@ -101,14 +101,16 @@ impl ConfigFilePath {
         let value = match &entry.value {
             YamlValue::Null => return Ok(None),
             YamlValue::Scalar(text) => to_flag_syntax(flag, text),
-            YamlValue::List(texts) if matches!(flag.value, FlagType::List | FlagType::Urls) => {
+            YamlValue::List(texts)
+                if matches!(flag.value, FlagValueType::List | FlagValueType::Urls) =>
+            {
                 texts.join(",")
             }
             YamlValue::List(_) | YamlValue::Mapping(_) => {
                 return Err(self.error(entry.value_location, &format!("'{key}' takes one value")));
             }
         };
-        Ok(Some(FlagInput {
+        Ok(Some(GivenFlagValue {
             flag,
             name: name.to_owned(),
             value: value.into(),
@@ -120,10 +122,10 @@ impl ConfigFilePath {
 /// Converts `text`, the value of `flag` in the YAML file, to the syntax that the same value has on the command line.
 fn to_flag_syntax(flag: &FlagDefinition, text: &str) -> String {
     match (flag.value, text.to_lowercase().as_str()) {
-        (FlagType::Bool, "yes" | "on") => "true".to_owned(),
-        (FlagType::Bool, "no" | "off") => "false".to_owned(),
+        (FlagValueType::Bool, "yes" | "on") => "true".to_owned(),
+        (FlagValueType::Bool, "no" | "off") => "false".to_owned(),
         // As in Go, a duration without a unit is in nanoseconds.
-        (FlagType::Duration, number) if number.bytes().all(|byte| byte.is_ascii_digit()) => {
+        (FlagValueType::Duration, number) if number.bytes().all(|byte| byte.is_ascii_digit()) => {
             format!("{number}ns")
         }
         _ => text.to_owned(),

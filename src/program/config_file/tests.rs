@@ -10,7 +10,7 @@ fn read_bytes(bytes: &[u8]) -> Result<Vec<(String, String)>, String> {
     std::fs::write(&file, bytes).unwrap();
     let name = file.path().display().to_string();
     let given = read(file.path()).map_err(|error| error.replace(&name, "FILE"))?;
-    let pair = |given: FlagInput| (given.name, given.value.into_string().unwrap());
+    let pair = |given: GivenFlagValue| (given.name, given.value.into_string().unwrap());
     Ok(given.into_iter().map(pair).collect())
 }
 
@@ -82,7 +82,7 @@ fn yaml_keys_and_values_map_to_flags() {
 }
 
 #[test]
-fn nested_blocks_map_to_tls_and_socket_flags() {
+fn nested_yaml_blocks_set_tls_flags_and_socket_flags() {
     assert_parses_to(
         "client-transport-security:\n  cert-file: a\n  client-cert-auth: true\n  allowed-hostname: [h]\n\
          peer-transport-security: {cert-file: b, client-cert-auth: true, allowed-cn: [c, d]}\n\

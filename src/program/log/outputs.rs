@@ -37,18 +37,18 @@ impl LogSinks {
 }
 
 impl<'a> MakeWriter<'a> for LogSinks {
-    type Writer = FanOutWriter<'a>;
+    type Writer = FanOutLogWriter<'a>;
 
-    fn make_writer(&'a self) -> FanOutWriter<'a> {
-        FanOutWriter(&self.0)
+    fn make_writer(&'a self) -> FanOutLogWriter<'a> {
+        FanOutLogWriter(&self.0)
     }
 }
 
 /// Writer that sends a log line to every output. Write errors, such as a full disk, are ignored, so that they affect
 /// neither the other outputs nor the member.
-pub(super) struct FanOutWriter<'a>(&'a [LogSink]);
+pub(super) struct FanOutLogWriter<'a>(&'a [LogSink]);
 
-impl Write for FanOutWriter<'_> {
+impl Write for FanOutLogWriter<'_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         for output in self.0 {
             let _ = match output {

@@ -70,18 +70,18 @@ impl KeyChange {
 
 /// The key changes that the mirror collects for its next transaction on the destination cluster. A batch holds at most
 /// one change per key, because a transaction may change each key only once.
-pub(super) struct ChangeBatch {
+pub(super) struct KeyChangeBatch {
     changes: Vec<KeyChange>,
     keys: BTreeSet<Bytes>,
     bytes: usize,
     changes_max: usize,
 }
 
-impl ChangeBatch {
+impl KeyChangeBatch {
     /// Creates an empty batch for a transaction that may have at most `max_txn_ops` operations. The batch accepts one
     /// change fewer than that, because one operation is needed to update the key that stores the mirror's progress.
-    pub(super) fn new(max_txn_ops: usize) -> ChangeBatch {
-        ChangeBatch {
+    pub(super) fn new(max_txn_ops: usize) -> KeyChangeBatch {
+        KeyChangeBatch {
             changes: Vec::new(),
             keys: BTreeSet::new(),
             bytes: 0,
@@ -137,8 +137,8 @@ mod tests {
     }
 
     #[test]
-    fn mirror_batch_limits_count_and_size_and_rejects_duplicate_keys() {
-        let mut batch = ChangeBatch::new(3);
+    fn mirror_batch_rejects_duplicate_keys_and_changes_beyond_its_limits() {
+        let mut batch = KeyChangeBatch::new(3);
         assert!(
             batch.has_room(&[put(2 * BYTES_MAX)]),
             "an oversized change fits into an empty batch"

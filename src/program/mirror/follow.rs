@@ -1,6 +1,6 @@
 //! Follows a watch on the source and applies each change to the destination, in order.
 
-use super::change::{ChangeBatch, KeyChange};
+use super::change::{KeyChange, KeyChangeBatch};
 use super::error::MirrorError;
 use super::position::{MirrorPosition, is_position_key, revision_fingerprint};
 use super::progress::MirrorPhase;
@@ -43,7 +43,7 @@ impl MirrorSession<'_> {
         let stream = self.from.watch(ReceiverStream::new(watch)).await?;
         let (sender, mut responses) = mpsc::channel(BUFFERED_RESPONSES_MAX);
         reader.spawn(forward_responses(stream, sender));
-        let mut batch = ChangeBatch::new(self.settings.max_txn_ops);
+        let mut batch = KeyChangeBatch::new(self.settings.max_txn_ops);
         // Latest revision from a watch response without events. It can be ahead of the last replicated change.
         let mut notified_revision = position.revision;
         let mut ticker = interval(POLL_INTERVAL);
@@ -111,7 +111,7 @@ impl MirrorSession<'_> {
         before: MirrorPosition,
         after: MirrorPosition,
     ) -> Result<(), MirrorError> {
-        let mut batch = ChangeBatch::new(self.settings.max_txn_ops);
+        let mut batch = KeyChangeBatch::new(self.settings.max_txn_ops);
         let between = MirrorPosition {
             unfinished: true,
             ..before

@@ -1,7 +1,7 @@
 //! The mirror's gRPC client for the source or the destination cluster.
 
 use super::error::{MirrorError, strip_control_chars};
-use crate::args::commands::mirror::{ClientTlsFiles, MirrorClusterSettings, MirrorLogin};
+use crate::args::commands::mirror::{ClientTlsFiles, MirrorConnectionSettings, MirrorCredentials};
 use gatehouse::pb::etcdserverpb as pb;
 use gatehouse::platform::{
     Channel, ChannelOptions, ClientTls, Keepalive, TlsError, TlsFiles, TlsRules, with_deadline,
@@ -35,7 +35,7 @@ pub(super) struct ClusterClient {
     members: Vec<(String, Channel)>,
     /// Position in `members` of the cluster member to which this client currently sends its requests.
     current: usize,
-    login: Option<MirrorLogin>,
+    login: Option<MirrorCredentials>,
     token: Option<AsciiMetadataValue>,
 }
 
@@ -46,7 +46,7 @@ impl ClusterClient {
     /// # Errors
     /// Returns an error if the TLS files cannot be loaded.
     pub(super) fn new(
-        connection: &MirrorClusterSettings,
+        connection: &MirrorConnectionSettings,
         has_stream: bool,
     ) -> Result<ClusterClient, TlsError> {
         let tls = connection.tls.clone().map(client_tls).transpose()?;

@@ -1,7 +1,7 @@
 //! One attempt to mirror keys from the source to the destination. It starts with connections to both clusters and runs
 //! until the first error.
 
-use super::change::{ChangeBatch, KeyChange};
+use super::change::{KeyChange, KeyChangeBatch};
 use super::destination::{MirrorDestination, single_key_request};
 use super::error::MirrorError;
 use super::leases::MirroredLeases;
@@ -190,7 +190,7 @@ impl MirrorSession<'_> {
             RangePager::new(self.from, self.range_request(revision, false), position_key);
         let mut destination_keys =
             RangePager::new(self.to, self.range_request(0, false), position_key);
-        let mut batch = ChangeBatch::new(self.settings.max_txn_ops);
+        let mut batch = KeyChangeBatch::new(self.settings.max_txn_ops);
         let mut compared = 0;
         loop {
             let change = match (source_keys.peek().await?, destination_keys.peek().await?) {

@@ -6,7 +6,7 @@
 use super::super::command::{
     Caller, CallerIdentity, Compare, Credential, DeleteRange, Put, Range, RawRange, Txn, TxnOp,
 };
-use super::super::lease::Leases;
+use super::super::lease::LeaseTable;
 use super::super::name::{RoleName, UserName};
 use super::super::outcome::ApplyError;
 use super::AuthStore;
@@ -27,7 +27,7 @@ pub(in crate::state) enum KeyAccess<'a> {
 
 /// The party whose permissions are checked for a request. This is either an authenticated user, or a caller that needs
 /// no check.
-enum AuthSubject<'a> {
+enum PermissionCheckSubject<'a> {
     /// No check is needed: auth is disabled, or the request comes from a member and not from a client.
     Unchecked,
     /// A user with a valid credential.
@@ -52,8 +52,8 @@ impl AuthStore {
     /// lacks the role.
     pub(in crate::state) fn check_admin(&self, caller: &Caller) -> Result<(), ApplyError> {
         match self.subject(caller)? {
-            AuthSubject::Unchecked => Ok(()),
-            AuthSubject::User(user) => self.check_root(user),
+            PermissionCheckSubject::Unchecked => Ok(()),
+            PermissionCheckSubject::User(user) => self.check_root(user),
         }
     }
 
@@ -67,8 +67,8 @@ impl AuthStore {
         name: &UserName,
     ) -> Result<(), ApplyError> {
         match self.subject(caller)? {
-            AuthSubject::User(user) if user != name => self.check_root(user),
-            AuthSubject::User(_) | AuthSubject::Unchecked => Ok(()),
+            PermissionCheckSubject::User(user) if user != name => self.check_root(user),
+            PermissionCheckSubject::User(_) | PermissionCheckSubject::Unchecked => Ok(()),
         }
     }
 
@@ -82,8 +82,10 @@ impl AuthStore {
         role: &RoleName,
     ) -> Result<(), ApplyError> {
         match self.subject(caller)? {
-            AuthSubject::User(user) if !self.permissions.holds(user, role) => self.check_root(user),
-            AuthSubject::User(_) | AuthSubject::Unchecked => Ok(()),
+            PermissionCheckSubject::User(user) if !self.permissions.holds(user, role) => {
+                self.check_root(user)
+            }
+            PermissionCheckSubject::User(_) | PermissionCheckSubject::Unchecked => Ok(()),
         }
     }
 
@@ -95,7 +97,7 @@ impl AuthStore {
     /// Returns [`ApplyError::UserEmpty`] for an anonymous caller, [`ApplyError::InvalidAuthToken`] for an invalid
     /// credential, and [`ApplyError::AuthOldRevision`] for a JWT with a stale auth revision.
     pub(in crate::state) fn access(&self, caller: &Caller) -> Result<KeyAccess<'_>, ApplyError> {
-        let AuthSubject::User(user) = self.subject(caller)? else {
+        let PermissionCheckSubject::User(user) = self.subject(caller)? else {
             return Ok(KeyAccess::Unrestricted);
         };
         if claimed_revision(caller).is_some_and(|revision| revision < self.revision) {
@@ -169,8 +171,10 @@ impl AuthStore {
     /// credential.
     pub(in crate::state) fn is_unrestricted(&self, caller: &Caller) -> Result<bool, ApplyError> {
         Ok(match self.subject(caller)? {
-            AuthSubject::Unchecked => true,
-            AuthSubject::User(user) => matches!(self.access_of(user), KeyAccess::Unrestricted),
+            PermissionCheckSubject::Unchecked => true,
+            PermissionCheckSubject::User(user) => {
+                matches!(self.access_of(user), KeyAccess::Unrestricted)
+            }
         })
     }
 
@@ -183,18 +187,18 @@ impl AuthStore {
         }
     }
 
-    fn subject<'a>(&self, caller: &'a Caller) -> Result<AuthSubject<'a>, ApplyError> {
+    fn subject<'a>(&self, caller: &'a Caller) -> Result<PermissionCheckSubject<'a>, ApplyError> {
         if !self.enabled {
-            return Ok(AuthSubject::Unchecked);
+            return Ok(PermissionCheckSubject::Unchecked);
         }
         match &caller.identity {
-            CallerIdentity::Internal => Ok(AuthSubject::Unchecked),
+            CallerIdentity::Internal => Ok(PermissionCheckSubject::Unchecked),
             CallerIdentity::Anonymous => Err(ApplyError::UserEmpty),
             CallerIdentity::User(name, _) if name.as_str().is_empty() => Err(ApplyError::UserEmpty),
             CallerIdentity::User(name, credential)
                 if self.is_credential_valid(name, credential) =>
             {
-                Ok(AuthSubject::User(name))
+                Ok(PermissionCheckSubject::User(name))
             }
             CallerIdentity::User(..) => Err(ApplyError::InvalidAuthToken),
         }
@@ -262,7 +266,7 @@ impl KeyAccess<'_> {
     /// Checks that the caller may execute `put`. The caller needs write permission on the key. If the put names a
     /// lease, the caller also needs write permission on every key that is attached to that lease. If the put requests
     /// the previous value, the caller also needs read permission on the key.
-    pub(in crate::state) fn put(&self, put: &Put, leases: &Leases) -> Result<(), ApplyError> {
+    pub(in crate::state) fn put(&self, put: &Put, leases: &LeaseTable) -> Result<(), ApplyError> {
         let key = RawRange::single(&put.key);
         self.write(&key)?;
         // A caller that attaches a key to a lease can influence when the lease's other keys are deleted, by renewing it
@@ -295,7 +299,7 @@ impl KeyAccess<'_> {
     /// Checks that the caller has the permissions for all of `txn`: its comparisons and *both* branches, including
     /// nested transactions. Checking only the branch that would run would reveal the result of the comparisons to an
     /// unauthorised caller.
-    pub(in crate::state) fn txn(&self, txn: &Txn, leases: &Leases) -> Result<(), ApplyError> {
+    pub(in crate::state) fn txn(&self, txn: &Txn, leases: &LeaseTable) -> Result<(), ApplyError> {
         self.compares(&txn.compares)?;
         self.branch(&txn.success, leases)?;
         self.branch(&txn.failure, leases)
@@ -310,7 +314,7 @@ impl KeyAccess<'_> {
             })
     }
 
-    fn branch(&self, ops: &[TxnOp], leases: &Leases) -> Result<(), ApplyError> {
+    fn branch(&self, ops: &[TxnOp], leases: &LeaseTable) -> Result<(), ApplyError> {
         ops.iter().try_for_each(|op| match op {
             TxnOp::Range(Range { range, .. }) => self.read(range),
             TxnOp::Put(put) => self.put(put, leases),
@@ -319,7 +323,7 @@ impl KeyAccess<'_> {
         })
     }
 
-    fn nested(&self, txn: &Txn, leases: &Leases) -> Result<(), ApplyError> {
+    fn nested(&self, txn: &Txn, leases: &LeaseTable) -> Result<(), ApplyError> {
         if planted(Bug::NestedTxnUncheckedA) {
             Ok(())
         } else if planted(Bug::NestedTxnUncheckedB) {
@@ -401,7 +405,7 @@ mod tests {
     }
 
     #[test]
-    fn token_issued_or_looked_up_before_a_password_change_is_invalid() {
+    fn password_change_invalidates_earlier_tokens() {
         check(5, 5, Ok(()));
         check(3, 3, Err(ApplyError::InvalidAuthToken));
         check(3, 5, Err(ApplyError::InvalidAuthToken));

@@ -119,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn no_password_user_cannot_log_in_even_with_a_stored_hash() {
+    fn passwordless_user_cannot_log_in_even_if_a_password_hash_is_stored() {
         let password = PasswordHash("left over".into());
         let user = UserRecord {
             password,
@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn planted_bug_issues_a_working_token_for_the_old_password() {
+    fn login_with_the_old_password_succeeds_when_the_bug_is_planted() {
         plant(Some(Bug::AuthnChangepwToctouA));
         let (state, response) = login_racing_password_change();
         plant(None);

@@ -3,7 +3,7 @@
 //! touches only the affected users.
 
 use super::super::command::{PermissionKind, RawRange};
-use super::super::key_range::UpperBound;
+use super::super::key_range::KeyUpperBound;
 use super::super::name::{ROOT, RoleName, UserName};
 use super::super::record::UserRecord;
 use super::range_set::RangeSet;
@@ -143,7 +143,7 @@ impl UserPermissions {
         if planted(Bug::RangeMergeEdgesA) && !range.is_single() {
             interval = interval.planted_include_end();
         }
-        if planted(Bug::RangeMergeEdgesD) && interval.end == UpperBound::Open {
+        if planted(Bug::RangeMergeEdgesD) && interval.end == KeyUpperBound::Open {
             return;
         }
         if planted(Bug::RangeMergeEdgesC)

@@ -3,7 +3,7 @@
 //! roles. There is no removal: another grant may still cover a revoked range, so the set is rebuilt instead.
 
 use crate::planted::{Bug, planted};
-use crate::state::key_range::{KeyRange, UpperBound};
+use crate::state::key_range::{KeyRange, KeyUpperBound};
 use bytes::Bytes;
 use imbl::OrdMap;
 
@@ -11,26 +11,26 @@ use imbl::OrdMap;
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct RangeSet {
     /// Maps the start of each interval to its end. No two intervals overlap or are adjacent.
-    intervals: OrdMap<IntervalStart, UpperBound>,
+    intervals: OrdMap<IntervalStartKey, KeyUpperBound>,
 }
 
 /// The first key of an interval. A copy of the key's first bytes is stored directly in this struct, and those bytes are
 /// usually enough to compare two keys. A search through thousands of intervals thus avoids a CPU cache miss at each
 /// step.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct IntervalStart {
+struct IntervalStartKey {
     /// The first 16 bytes of the key, read as one number. A shorter key is padded with zero bytes. If two keys have
     /// different numbers, comparing the numbers gives the order of the keys.
     head: u128,
     key: Bytes,
 }
 
-impl IntervalStart {
-    fn new(key: &Bytes) -> IntervalStart {
+impl IntervalStartKey {
+    fn new(key: &Bytes) -> IntervalStartKey {
         let mut head = [0; size_of::<u128>()];
         let len = key.len().min(head.len());
         head[..len].copy_from_slice(&key[..len]);
-        IntervalStart {
+        IntervalStartKey {
             head: u128::from_be_bytes(head),
             key: key.clone(),
         }
@@ -46,7 +46,7 @@ impl RangeSet {
             return;
         }
         let KeyRange { start, mut end } = range;
-        let mut start = IntervalStart::new(&start);
+        let mut start = IntervalStartKey::new(&start);
         if let Some((before, before_end)) = self.intervals.get_prev(&start)
             && before_end.reaches(&start.key)
         {
@@ -77,7 +77,7 @@ impl RangeSet {
         // Only the last interval that starts at or before the range can cover it, because a gap separates it from the
         // next one. If that interval ends before the range starts, it also fails the comparison of the ends.
         self.intervals
-            .get_prev(&IntervalStart::new(&range.start))
+            .get_prev(&IntervalStartKey::new(&range.start))
             .is_some_and(|(_, end)| *end >= range.end)
     }
 }
@@ -86,7 +86,7 @@ impl RangeSet {
 impl RangeSet {
     /// Used only by a planted bug. Returns whether any interval of the set overlaps `range` or is adjacent to it.
     pub(super) fn planted_touches(&self, range: &KeyRange) -> bool {
-        let start = IntervalStart::new(&range.start);
+        let start = IntervalStartKey::new(&range.start);
         let before = self.intervals.get_prev(&start);
         let after = self.intervals.get_next(&start);
         before.is_some_and(|(_, end)| end.reaches(&range.start))
@@ -96,7 +96,9 @@ impl RangeSet {
     /// Implements a planted bug: checks only that the set contains the start and the end of `range`. A gap between the
     /// two is wrongly ignored.
     fn planted_covers_ends(&self, range: &KeyRange) -> bool {
-        let starts = self.intervals.get_prev(&IntervalStart::new(&range.start));
+        let starts = self
+            .intervals
+            .get_prev(&IntervalStartKey::new(&range.start));
         let mut ends = self.intervals.iter();
         starts.is_some_and(|(_, end)| end.is_above(&range.start))
             && ends.any(|(start, end)| range.end.is_above(&start.key) && *end >= range.end)
@@ -136,7 +138,7 @@ mod tests {
         #![proptest_config(ProptestConfig::with_cases(256))]
 
         #[test]
-        fn range_is_covered_exactly_if_each_of_its_keys_is_granted(
+        fn range_is_covered_only_when_grants_include_all_its_keys(
             grants in proptest::collection::vec(proptest::sample::select(raw_ranges()), 0..6),
         ) {
             let set = set_of(&grants);
@@ -179,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn range_set_coverage_is_correct_at_interval_boundaries() {
+    fn range_set_handles_keys_at_interval_boundaries_correctly() {
         check(&[("a", "c")], ("a", ""), true);
         check(&[("a", "c")], ("c", ""), false);
         check(&[("a", "c")], ("b", "c"), true);

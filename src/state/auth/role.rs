@@ -252,7 +252,7 @@ mod tests {
     }
 
     #[test]
-    fn role_row_names_are_unique_and_parse_back_to_role_and_page_number() {
+    fn role_row_name_decodes_to_its_role_and_page_number() {
         let names = [
             "",
             "a",

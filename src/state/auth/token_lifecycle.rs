@@ -167,17 +167,17 @@ mod tests {
     }
 
     #[test]
-    fn refreshed_token_survives_stale_expiry_and_eviction_by_a_new_login() {
+    fn refreshing_a_token_protects_it_from_expiry_and_eviction() {
         assert_eq!(surviving_tokens(None), [1, 3, 6]);
     }
 
     #[test]
-    fn planted_bug_lets_a_stale_expiry_delete_a_refreshed_token() {
+    fn stale_expiry_deletes_a_refreshed_token_when_the_bug_is_planted() {
         assert_eq!(surviving_tokens(Some(Bug::TokenLifetimeA)), [2, 3, 6]);
     }
 
     #[test]
-    fn planted_bug_makes_login_evict_the_most_recently_used_token() {
+    fn login_evicts_the_most_recently_used_token_when_the_bug_is_planted() {
         // The refreshed token is the most recently used one.
         assert_eq!(surviving_tokens(Some(Bug::TokenLifetimeC)), [2, 3, 6]);
     }

@@ -49,7 +49,7 @@ pub(in crate::state) fn compact(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::state::lease::Leases;
+    use crate::state::lease::LeaseTable;
     use crate::state::{KvRecord, KvRevision};
 
     /// Runs two compactions in a cluster whose cluster version is `cluster`. The history has one key, which was put at
@@ -64,7 +64,7 @@ mod tests {
             };
             (KvRevision { main, sub: 0 }, record)
         });
-        let mut index = KvIndex::restore(4, -1, Leases::default(), records.into());
+        let mut index = KvIndex::restore(4, -1, LeaseTable::default(), records.into());
         [3, 4].map(|revision| {
             compact(&mut index, revision, cluster, &mut ApplyEffects::default()).unwrap();
             index.records().keys().map(|at| at.main).collect()
@@ -79,7 +79,7 @@ mod tests {
     }
 
     #[test]
-    fn cluster_version_0_2_removes_tombstone_at_compacted_revision() {
+    fn compaction_in_version_0_2_removes_tombstone_at_the_compacted_revision() {
         assert!(remaining_revisions(Version::V0_2)[0].is_empty());
     }
 }

@@ -3,7 +3,7 @@
 use super::super::command::{Compare, CompareOperand, CompareOperator, Txn};
 use super::super::values::{ValueError, ValueSource};
 use super::index::{KvIndex, ReadRevision};
-use super::version::KeyMeta;
+use super::version::LiveKeyMetadata;
 use std::cmp::Ordering;
 use std::ops::ControlFlow;
 
@@ -52,7 +52,7 @@ fn holds_for_absent(compare: &Compare) -> bool {
 
 fn ordering(
     operand: &CompareOperand,
-    meta: KeyMeta,
+    meta: LiveKeyMetadata,
     values: &dyn ValueSource,
 ) -> Result<Ordering, ValueError> {
     Ok(match operand {

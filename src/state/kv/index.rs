@@ -2,10 +2,10 @@
 //! stored. It holds no values, checks no permissions, and is a pure function of the written records.
 
 use super::super::command::RawRange;
-use super::super::lease::Leases;
+use super::super::lease::LeaseTable;
 use super::super::record::{KvRecord, KvRevision};
 use super::tree::KeyTree;
-use super::version::{KeyMeta, KeyVersion, LatestVersion, SupersededVersion};
+use super::version::{KeyVersion, LatestKeyVersion, LiveKeyMetadata, SupersededKeyVersion};
 use crate::planted::{Bug, planted};
 use bytes::Bytes;
 use imbl::OrdMap;
@@ -40,12 +40,12 @@ pub(in crate::state) struct KvIndex {
     /// Revisions below this one have been compacted. It is -1 before the first compaction.
     pub(in crate::state) compact_revision: i64,
     /// Live leases, with the keys attached to them.
-    pub(in crate::state) leases: Leases,
+    pub(in crate::state) leases: LeaseTable,
     /// The latest version of every key, including tombstones.
     pub(super) newest: KeyTree,
     /// All key versions that are no longer the latest version of their key. The map key consists of the key's numeric
     /// id and the revision of the version.
-    pub(super) older: OrdMap<(u64, KvRevision), SupersededVersion>,
+    pub(super) older: OrdMap<(u64, KvRevision), SupersededKeyVersion>,
     /// The numeric id that will be assigned to the next new key. The map `older` identifies keys by these ids.
     next_key_id: u64,
     /// Counts the tombstones that have moved from `newest` to `older` although a compaction had already made them
@@ -72,7 +72,7 @@ impl KvIndex {
     pub(in crate::state) fn restore(
         revision: i64,
         compact_revision: i64,
-        leases: Leases,
+        leases: LeaseTable,
         records: BTreeMap<KvRevision, KvRecord>,
     ) -> KvIndex {
         let mut index = KvIndex {
@@ -98,7 +98,7 @@ impl KvIndex {
                 let (version, until) = (KeyVersion::of(record), next.main);
                 index
                     .older
-                    .insert((id, **at), SupersededVersion { version, until });
+                    .insert((id, **at), SupersededKeyVersion { version, until });
             }
             let (key, &at, record) = versions[versions.len() - 1];
             let version = KeyVersion::of(record);
@@ -107,7 +107,7 @@ impl KvIndex {
                     .leases
                     .attach(&Bytes::copy_from_slice(key), 0, version.lease);
             }
-            (key, LatestVersion { id, at, version })
+            (key, LatestKeyVersion { id, at, version })
         });
         index.newest = KeyTree::from_sorted(newest);
         index
@@ -144,8 +144,8 @@ impl KvIndex {
         let id = self.next_key_id;
         let previous = self
             .newest
-            .insert(&record.key, LatestVersion { id, at, version });
-        if let Some(LatestVersion {
+            .insert(&record.key, LatestKeyVersion { id, at, version });
+        if let Some(LatestKeyVersion {
             id,
             at: old,
             version,
@@ -155,7 +155,7 @@ impl KvIndex {
             self.moved_tombstones +=
                 u64::from(version.tombstone && old.main < self.compact_revision);
             self.older
-                .insert((id, old), SupersededVersion { version, until });
+                .insert((id, old), SupersededKeyVersion { version, until });
         } else {
             self.next_key_id += 1;
         }
@@ -180,7 +180,7 @@ impl KvIndex {
         last: i64,
     ) -> Vec<KvRevision> {
         let replaced = revision + i64::from(planted(Bug::CompactionTooFar));
-        let is_obsolete = |at: &KvRevision, old: &SupersededVersion| {
+        let is_obsolete = |at: &KvRevision, old: &SupersededKeyVersion| {
             at.main <= last && (old.until <= replaced || old.version.tombstone)
         };
         let older = self
@@ -204,7 +204,7 @@ impl KvIndex {
     }
 
     /// Returns the latest version of `key`, or `None` if the key does not exist.
-    pub(in crate::state) fn newest(&self, key: &[u8]) -> Option<KeyMeta> {
+    pub(in crate::state) fn newest(&self, key: &[u8]) -> Option<LiveKeyMetadata> {
         let latest = self.newest.get(key)?;
         latest.version.live(latest.at)
     }
@@ -215,7 +215,7 @@ impl KvIndex {
         &self,
         range: &RawRange,
         read: ReadRevision,
-        mut visit: impl FnMut(&[u8], KeyMeta) -> ControlFlow<()>,
+        mut visit: impl FnMut(&[u8], LiveKeyMetadata) -> ControlFlow<()>,
     ) {
         if range.is_single() {
             let latest = self.newest.get(&range.key);
@@ -228,7 +228,7 @@ impl KvIndex {
         if interval.is_empty() {
             return;
         }
-        let see = |key: &[u8], latest: &LatestVersion| match self.alive_at(latest, read) {
+        let see = |key: &[u8], latest: &LatestKeyVersion| match self.alive_at(latest, read) {
             Some(meta) => visit(key, meta),
             None => ControlFlow::Continue(()),
         };
@@ -242,13 +242,13 @@ impl KvIndex {
         if interval.is_empty() {
             return 0;
         }
-        let was_alive = |latest: &LatestVersion| self.alive_at(latest, read).is_some();
+        let was_alive = |latest: &LatestKeyVersion| self.alive_at(latest, read).is_some();
         self.newest.count(&interval, read.last(), &was_alive)
     }
 
     /// Returns the version of one key that a read at the revision `read` sees. Returns `None` if the key did not exist
     /// at that revision. The key is identified by `latest`, which is its latest version.
-    fn alive_at(&self, latest: &LatestVersion, read: ReadRevision) -> Option<KeyMeta> {
+    fn alive_at(&self, latest: &LatestKeyVersion, read: ReadRevision) -> Option<LiveKeyMetadata> {
         let last = read.last();
         if latest.at.main <= last {
             return latest.version.live(latest.at);

@@ -5,7 +5,7 @@ use super::super::command::{Range, SortOrder, SortTarget};
 use super::super::outcome::{ApplyError, KeyValue, RangeResult};
 use super::super::values::{ReadError, ValueError, ValueSource};
 use super::index::{KvIndex, ReadRevision};
-use super::version::KeyMeta;
+use super::version::LiveKeyMetadata;
 use bytes::Bytes;
 use std::cmp::Ordering;
 use std::ops::ControlFlow;
@@ -84,7 +84,7 @@ pub(super) fn select(
         });
     }
     let (mut seen, mut stopped_early) = (0, false);
-    let mut kept: Vec<SelectedKey> = Vec::new();
+    let mut kept: Vec<KeyInRangeResult> = Vec::new();
     kv.visit(&range.range, read, |key, meta| {
         if kept.len() == kept_max {
             stopped_early = true;
@@ -92,7 +92,7 @@ pub(super) fn select(
         }
         seen += 1;
         if passes_filters(range, meta) {
-            kept.push(SelectedKey {
+            kept.push(KeyInRangeResult {
                 key: Bytes::copy_from_slice(key),
                 meta,
                 value: None,
@@ -115,7 +115,7 @@ pub(super) fn select(
     }
     let more = limit.is_some_and(|limit| kept.len() > limit);
     kept.truncate(limit.unwrap_or(usize::MAX));
-    let to_key_value = |SelectedKey { key, meta, value }| match value {
+    let to_key_value = |KeyInRangeResult { key, meta, value }| match value {
         _ if range.keys_only => Ok(key_value(key, meta, Bytes::new())),
         Some(value) => Ok(key_value(key, meta, value)),
         None => Ok(key_value(key, meta, values.value(meta.at)?)),
@@ -132,8 +132,8 @@ fn count_as_i64(keys: usize) -> i64 {
 }
 
 /// Builds the key-value pair that clients see for one version of a key.
-pub(super) fn key_value(key: Bytes, meta: KeyMeta, value: Bytes) -> KeyValue {
-    let KeyMeta {
+pub(super) fn key_value(key: Bytes, meta: LiveKeyMetadata, value: Bytes) -> KeyValue {
+    let LiveKeyMetadata {
         at,
         create_revision,
         version,
@@ -150,9 +150,9 @@ pub(super) fn key_value(key: Bytes, meta: KeyMeta, value: Bytes) -> KeyValue {
 }
 
 /// A key selected by a range read. Its value is loaded only when it is needed.
-struct SelectedKey {
+struct KeyInRangeResult {
     key: Bytes,
-    meta: KeyMeta,
+    meta: LiveKeyMetadata,
     value: Option<Bytes>,
 }
 
@@ -160,14 +160,14 @@ fn is_filtered(range: &Range) -> bool {
     range.mod_revision != (0, 0) || range.create_revision != (0, 0)
 }
 
-fn passes_filters(range: &Range, meta: KeyMeta) -> bool {
+fn passes_filters(range: &Range, meta: LiveKeyMetadata) -> bool {
     let within = |(lowest, highest): (i64, i64), revision: i64| {
         (lowest == 0 || revision >= lowest) && (highest == 0 || revision <= highest)
     };
     within(range.mod_revision, meta.at.main) && within(range.create_revision, meta.create_revision)
 }
 
-fn compare(target: SortTarget, a: &SelectedKey, b: &SelectedKey) -> Ordering {
+fn compare(target: SortTarget, a: &KeyInRangeResult, b: &KeyInRangeResult) -> Ordering {
     match target {
         SortTarget::Key => a.key.cmp(&b.key),
         SortTarget::Version => a.meta.version.cmp(&b.meta.version),
@@ -261,7 +261,7 @@ mod tests {
     }
 
     #[test]
-    fn store_failure_during_a_read_is_distinct_from_a_rejected_request() {
+    fn store_failure_is_reported_as_a_value_error_not_as_a_rejection() {
         let mut state = compacted();
         let broken = |main| ValueError {
             at: KvRevision { main, sub: 0 },

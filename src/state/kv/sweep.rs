@@ -19,11 +19,11 @@ pub(crate) struct CompactionSweep {
     /// by the end of the sweep, tombstones have been added to the superseded key versions in the meantime. The sweep
     /// must then scan those versions again.
     moved_tombstones: u64,
-    position: SweepPosition,
+    position: CompactionSweepPosition,
 }
 
 #[derive(Debug)]
-enum SweepPosition {
+enum CompactionSweepPosition {
     /// The sweep is scanning the key versions that are no longer the latest of their key. The field is the position at
     /// which the scan resumes.
     Older(Bound<(u64, KvRevision)>),
@@ -42,7 +42,7 @@ impl CompactionSweep {
         CompactionSweep {
             revision: index.compact_revision,
             moved_tombstones: index.moved_tombstones,
-            position: SweepPosition::Older(Bound::Unbounded),
+            position: CompactionSweepPosition::Older(Bound::Unbounded),
         }
     }
 
@@ -55,7 +55,7 @@ impl CompactionSweep {
     /// Whether this compaction sweep has finished. It has then removed from the key index every key version that the
     /// compaction at [`CompactionSweep::revision`] made obsolete.
     pub(crate) fn is_done(&self) -> bool {
-        matches!(self.position, SweepPosition::Done)
+        matches!(self.position, CompactionSweepPosition::Done)
     }
 
     /// Runs one step of the sweep, which removes compacted key versions from `index`. The step examines at most
@@ -69,22 +69,28 @@ impl CompactionSweep {
         let mut removed = Vec::new();
         while *budget > 0 {
             self.position = match &self.position {
-                SweepPosition::Older(from) => self
-                    .sweep_older(index, *from, budget, &mut removed)
-                    .map_or(SweepPosition::Newest(Vec::new()), SweepPosition::Older),
-                SweepPosition::Newest(from) => {
+                CompactionSweepPosition::Older(from) => {
+                    self.sweep_older(index, *from, budget, &mut removed).map_or(
+                        CompactionSweepPosition::Newest(Vec::new()),
+                        CompactionSweepPosition::Older,
+                    )
+                }
+                CompactionSweepPosition::Newest(from) => {
                     match self.sweep_newest(index, from, budget, &mut removed) {
-                        Some(next) => SweepPosition::Newest(next),
+                        Some(next) => CompactionSweepPosition::Newest(next),
                         None if index.moved_tombstones == self.moved_tombstones => {
-                            SweepPosition::Done
+                            CompactionSweepPosition::Done
                         }
-                        None => SweepPosition::Moved(Bound::Unbounded),
+                        None => CompactionSweepPosition::Moved(Bound::Unbounded),
                     }
                 }
-                SweepPosition::Moved(from) => self
-                    .sweep_older(index, *from, budget, &mut removed)
-                    .map_or(SweepPosition::Done, SweepPosition::Moved),
-                SweepPosition::Done => break,
+                CompactionSweepPosition::Moved(from) => {
+                    self.sweep_older(index, *from, budget, &mut removed).map_or(
+                        CompactionSweepPosition::Done,
+                        CompactionSweepPosition::Moved,
+                    )
+                }
+                CompactionSweepPosition::Done => break,
             };
         }
         removed

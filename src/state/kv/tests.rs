@@ -3,7 +3,7 @@
 use super::index::ReadRevision;
 use super::{CompactionSweep, KvIndex};
 use crate::state::command::RawRange;
-use crate::state::lease::Leases;
+use crate::state::lease::LeaseTable;
 use crate::state::record::{KvRecord, KvRevision};
 use bytes::Bytes;
 use proptest::prelude::RngExt as _;
@@ -15,17 +15,17 @@ use std::ops::ControlFlow;
 const KEYS: u32 = 6_000;
 const REVISIONS: i64 = 20_000;
 
-struct IndexModel {
+struct KvIndexWithReferenceModel {
     random: TestRng,
     index: KvIndex,
     versions: BTreeMap<KvRevision, KvRecord>,
 }
 
-impl IndexModel {
-    fn new(seed: u8) -> IndexModel {
-        IndexModel {
+impl KvIndexWithReferenceModel {
+    fn new(seed: u8) -> KvIndexWithReferenceModel {
+        KvIndexWithReferenceModel {
             random: TestRng::from_seed(RngAlgorithm::XorShift, &[seed; 16]),
-            index: KvIndex::restore(1, -1, Leases::default(), BTreeMap::new()),
+            index: KvIndex::restore(1, -1, LeaseTable::default(), BTreeMap::new()),
             versions: BTreeMap::new(),
         }
     }
@@ -102,7 +102,7 @@ impl IndexModel {
         let restored = KvIndex::restore(
             revision,
             compacted,
-            Leases::default(),
+            LeaseTable::default(),
             self.versions.clone(),
         );
         assert!(restored == self.index);
@@ -135,9 +135,9 @@ impl IndexModel {
 }
 
 #[test]
-fn index_matches_a_linear_scan_of_all_versions() {
+fn key_index_returns_the_same_results_as_a_linear_scan() {
     for seed in 1..4 {
-        let mut model = IndexModel::new(seed);
+        let mut model = KvIndexWithReferenceModel::new(seed);
         for revision in 0..REVISIONS {
             // The first half mostly creates keys, and the second half mostly deletes them.
             let deletes = if revision < REVISIONS / 2 { 0.1 } else { 0.8 };
@@ -160,10 +160,10 @@ fn index_matches_a_linear_scan_of_all_versions() {
 }
 
 #[test]
-fn incremental_compaction_removes_only_obsolete_versions_despite_writes_and_restarts() {
+fn incremental_compaction_stays_correct_across_writes_and_restarts() {
     const BUDGET: usize = 40;
-    let mut model = IndexModel::new(1);
-    let write = |model: &mut IndexModel, count| {
+    let mut model = KvIndexWithReferenceModel::new(1);
+    let write = |model: &mut KvIndexWithReferenceModel, count| {
         for _ in 0..count {
             let tombstone = model.random.random_bool(0.5);
             model.write(tombstone);
@@ -201,8 +201,8 @@ fn incremental_compaction_removes_only_obsolete_versions_despite_writes_and_rest
 }
 
 #[test]
-fn incremental_and_one_step_compaction_give_the_same_index() {
-    let mut model = IndexModel::new(2);
+fn incremental_compaction_gives_the_same_index_as_compacting_at_once() {
+    let mut model = KvIndexWithReferenceModel::new(2);
     for number in 0..10_000 {
         model.write(number % 3 == 0);
     }
@@ -218,7 +218,7 @@ fn incremental_and_one_step_compaction_give_the_same_index() {
 }
 
 #[test]
-fn index_is_restored_with_keys_longer_than_a_tree_nodes_byte_limit() {
+fn key_index_can_be_restored_with_very_long_keys() {
     let record = |main: i64| {
         let key = format!("{main:020000}").into();
         (
@@ -230,7 +230,7 @@ fn index_is_restored_with_keys_longer_than_a_tree_nodes_byte_limit() {
         )
     };
     let records: BTreeMap<_, _> = (2..40).map(record).collect();
-    let index = KvIndex::restore(39, -1, Leases::default(), records.clone());
+    let index = KvIndex::restore(39, -1, LeaseTable::default(), records.clone());
     for (at, record) in records {
         assert_eq!(index.newest(&record.key).unwrap().at, at);
     }

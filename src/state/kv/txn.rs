@@ -176,10 +176,10 @@ fn expect_range(op: &TxnOp) -> &Range {
 /// The operations that a transaction will run, after its comparisons have been evaluated.
 struct TxnPlan {
     succeeded: bool,
-    steps: Vec<TxnStep>,
+    steps: Vec<PlannedTxnOp>,
 }
 
-enum TxnStep {
+enum PlannedTxnOp {
     Range(Range),
     Put(Put),
     DeleteRange(DeleteRange),
@@ -192,10 +192,10 @@ impl TxnPlan {
         let ops = if succeeded { txn.success } else { txn.failure };
         let step = |op| {
             Ok(match op {
-                TxnOp::Range(range) => TxnStep::Range(range),
-                TxnOp::Put(put) => TxnStep::Put(put),
-                TxnOp::DeleteRange(delete) => TxnStep::DeleteRange(delete),
-                TxnOp::Txn(txn) => TxnStep::Txn(TxnPlan::new(kv, txn, values)?),
+                TxnOp::Range(range) => PlannedTxnOp::Range(range),
+                TxnOp::Put(put) => PlannedTxnOp::Put(put),
+                TxnOp::DeleteRange(delete) => PlannedTxnOp::DeleteRange(delete),
+                TxnOp::Txn(txn) => PlannedTxnOp::Txn(TxnPlan::new(kv, txn, values)?),
             })
         };
         Ok(TxnPlan {
@@ -210,12 +210,12 @@ impl TxnPlan {
     fn check_puts(&self, kv: &KvIndex) -> Result<(), ApplyError> {
         for step in &self.steps {
             match step {
-                TxnStep::Put(put) => {
+                PlannedTxnOp::Put(put) => {
                     check_present(kv, put)?;
                     check_lease(kv, put)?;
                 }
-                TxnStep::Txn(plan) => plan.check_puts(kv)?,
-                TxnStep::Range(_) | TxnStep::DeleteRange(_) => {}
+                PlannedTxnOp::Txn(plan) => plan.check_puts(kv)?,
+                PlannedTxnOp::Range(_) | PlannedTxnOp::DeleteRange(_) => {}
             }
         }
         Ok(())
@@ -224,9 +224,9 @@ impl TxnPlan {
     fn check_ranges(&self, kv: &KvIndex) -> Result<(), ApplyError> {
         for step in &self.steps {
             match step {
-                TxnStep::Range(range) => check_revision(kv, range)?,
-                TxnStep::Txn(plan) => plan.check_ranges(kv)?,
-                TxnStep::Put(_) | TxnStep::DeleteRange(_) => {}
+                PlannedTxnOp::Range(range) => check_revision(kv, range)?,
+                PlannedTxnOp::Txn(plan) => plan.check_ranges(kv)?,
+                PlannedTxnOp::Put(_) | PlannedTxnOp::DeleteRange(_) => {}
             }
         }
         Ok(())
@@ -235,12 +235,12 @@ impl TxnPlan {
     fn run(self, writer: &mut KvWriter<'_>) -> Result<TxnResponse, ValueError> {
         let run = |step| {
             Ok(match step {
-                TxnStep::Range(range) => TxnOpResponse::Range(writer.range(&range)?),
-                TxnStep::Put(put) => TxnOpResponse::Put(writer.put(put)?),
-                TxnStep::DeleteRange(delete) => {
+                PlannedTxnOp::Range(range) => TxnOpResponse::Range(writer.range(&range)?),
+                PlannedTxnOp::Put(put) => TxnOpResponse::Put(writer.put(put)?),
+                PlannedTxnOp::DeleteRange(delete) => {
                     TxnOpResponse::DeleteRange(writer.delete_range(&delete)?)
                 }
-                TxnStep::Txn(plan) => TxnOpResponse::Txn(plan.run(writer)?),
+                PlannedTxnOp::Txn(plan) => TxnOpResponse::Txn(plan.run(writer)?),
             })
         };
         let responses = self

@@ -5,7 +5,7 @@ use crate::planted::{Bug, planted};
 
 /// Metadata of one version of a key that is not a tombstone.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::state) struct KeyMeta {
+pub(in crate::state) struct LiveKeyMetadata {
     /// Revision at which this version of the key was written. The store looks up the version's value by this revision.
     pub(in crate::state) at: KvRevision,
     /// Revision of the put that created the key.
@@ -47,14 +47,14 @@ impl KeyVersion {
         }
     }
 
-    pub(super) fn live(self, at: KvRevision) -> Option<KeyMeta> {
+    pub(super) fn live(self, at: KvRevision) -> Option<LiveKeyMetadata> {
         let KeyVersion {
             create_revision,
             version,
             lease,
             tombstone,
         } = self;
-        (!tombstone).then_some(KeyMeta {
+        (!tombstone).then_some(LiveKeyMetadata {
             at,
             create_revision,
             version,
@@ -65,7 +65,7 @@ impl KeyVersion {
 
 /// The latest version of a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct LatestVersion {
+pub(super) struct LatestKeyVersion {
     /// Numeric id of the key. It is unique within this member's key index, which uses the id to look up the key's older
     /// versions.
     pub(super) id: u64,
@@ -73,7 +73,7 @@ pub(super) struct LatestVersion {
     pub(super) version: KeyVersion,
 }
 
-impl LatestVersion {
+impl LatestKeyVersion {
     /// Whether a compaction at revision `compacted` makes this key version obsolete. An obsolete version is no longer
     /// visible to any read or watch.
     pub(super) fn is_obsolete(&self, compacted: i64) -> bool {
@@ -83,13 +83,13 @@ impl LatestVersion {
 
 /// A version of a key that a newer version has replaced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct SupersededVersion {
+pub(super) struct SupersededKeyVersion {
     pub(super) version: KeyVersion,
     /// Revision of the version that replaced this one.
     pub(super) until: i64,
 }
 
-impl SupersededVersion {
+impl SupersededKeyVersion {
     /// Whether a compaction at revision `compacted` makes this key version obsolete. An obsolete version is no longer
     /// visible to any read or watch. `at` is the revision at which this version was written.
     pub(super) fn is_obsolete(&self, at: KvRevision, compacted: i64) -> bool {

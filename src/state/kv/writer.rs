@@ -8,7 +8,7 @@ use super::super::record::{KvRecord, KvRevision};
 use super::super::values::{ValueError, ValueSource};
 use super::index::{KvIndex, ReadRevision};
 use super::range_read::{key_value, read_at, select};
-use super::version::KeyMeta;
+use super::version::LiveKeyMetadata;
 use crate::planted::{Bug, planted};
 use bytes::Bytes;
 use std::ops::ControlFlow;
@@ -17,12 +17,12 @@ use std::ops::ControlFlow;
 pub(super) struct KvWriter<'a> {
     kv: &'a mut KvIndex,
     effects: &'a mut ApplyEffects,
-    values: PendingValues<'a>,
+    values: StoredAndPendingValues<'a>,
 }
 
 /// The values that are readable while a log entry is being applied. These are the values in the store, plus the values
 /// that the entry itself has written so far.
-struct PendingValues<'a> {
+struct StoredAndPendingValues<'a> {
     stored: &'a dyn ValueSource,
     /// Main revision that the current log entry creates.
     main: i64,
@@ -30,7 +30,7 @@ struct PendingValues<'a> {
     written: Vec<Bytes>,
 }
 
-impl ValueSource for PendingValues<'_> {
+impl ValueSource for StoredAndPendingValues<'_> {
     fn value(&self, at: KvRevision) -> Result<Bytes, ValueError> {
         if at.main != self.main {
             return self.stored.value(at);
@@ -55,7 +55,7 @@ impl<'a> KvWriter<'a> {
         KvWriter {
             kv,
             effects,
-            values: PendingValues {
+            values: StoredAndPendingValues {
                 stored,
                 main,
                 written: Vec::new(),
@@ -118,7 +118,7 @@ impl<'a> KvWriter<'a> {
             lease,
             ..
         } = record;
-        let meta = KeyMeta {
+        let meta = LiveKeyMetadata {
             at,
             create_revision,
             version,

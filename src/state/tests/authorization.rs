@@ -113,7 +113,7 @@ fn by_certificate(user: &str) -> Caller {
 }
 
 #[test]
-fn admin_only_and_server_only_operations_are_denied_to_other_callers() {
+fn privileged_operations_are_denied_to_unprivileged_callers() {
     let state = state(BTreeMap::from([(ROOT.into(), Vec::new())]), "root");
     let (range, grant) = (RawRange::single(&"k".into()), LeaseGrant { id: 7, ttl: 9 });
     let user = UserAdd {
@@ -185,7 +185,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(GRANTS))]
 
     #[test]
-    fn request_is_allowed_exactly_if_each_of_its_keys_is_granted(
+    fn request_is_allowed_only_when_permissions_cover_all_its_keys(
         grants in proptest::collection::vec(
             (
                 select(raw_ranges()),

@@ -17,7 +17,7 @@ const ENDS: [&[u8]; 6] = [b"", b"\0", b"a\0", b"b", b"b\0", b"\xff"];
 /// Description of the caller of a randomly generated log entry. It gives revisions and tokens relative to the current
 /// state, for example "two auth revisions ago". The same description can therefore be used in any state.
 #[derive(Clone, Debug)]
-enum CallerSpec {
+enum GeneratedCaller {
     Internal,
     Anonymous,
     /// A user who presents a client certificate. The number says how outdated the lookup of the user is: the member
@@ -33,18 +33,18 @@ enum CallerSpec {
 
 /// Description of one entry of a randomly generated test log.
 #[derive(Clone, Debug)]
-enum LogStep {
-    Request(CallerSpec, Op),
+enum GeneratedLogEntry {
+    Request(GeneratedCaller, Op),
     /// A login. The `u64` is subtracted from the user's current credential epoch (the auth revision from which the
     /// user's credentials are valid). A non-zero value thus simulates a login whose password was checked before the
     /// user's credentials changed.
     Login(UserName, u64, TokenKind, TokenLimits),
     /// A log entry that refreshes tokens. Each number selects one of the tokens that have been issued so far.
-    Refresh(CallerSpec, Vec<usize>),
+    Refresh(GeneratedCaller, Vec<usize>),
     /// A log entry that expires previously issued tokens. Each pair stands for one token. The first number selects the
     /// token. The second number is subtracted from the token's current refresh count. A non-zero second number thus
     /// simulates an expiry that was proposed before the token's latest refresh.
-    Expire(CallerSpec, Vec<(usize, u64)>),
+    Expire(GeneratedCaller, Vec<(usize, u64)>),
     /// An empty raft entry.
     Empty,
 }
@@ -179,28 +179,28 @@ fn op() -> impl Strategy<Value = Op> {
     ]
 }
 
-fn caller_spec() -> impl Strategy<Value = CallerSpec> {
+fn caller_spec() -> impl Strategy<Value = GeneratedCaller> {
     prop_oneof![
-        5 => Just(CallerSpec::Internal),
-        1 => Just(CallerSpec::Anonymous),
-        2 => (user(), 0..2u64).prop_map(|(name, lag)| CallerSpec::Certificate(name, lag)),
-        1 => (user(), 0..4u64).prop_map(|(name, lag)| CallerSpec::Jwt(name, lag)),
-        2 => any::<usize>().prop_map(CallerSpec::Token),
+        5 => Just(GeneratedCaller::Internal),
+        1 => Just(GeneratedCaller::Anonymous),
+        2 => (user(), 0..2u64).prop_map(|(name, lag)| GeneratedCaller::Certificate(name, lag)),
+        1 => (user(), 0..4u64).prop_map(|(name, lag)| GeneratedCaller::Jwt(name, lag)),
+        2 => any::<usize>().prop_map(GeneratedCaller::Token),
     ]
 }
 
-fn steps() -> impl Strategy<Value = Vec<LogStep>> {
+fn steps() -> impl Strategy<Value = Vec<GeneratedLogEntry>> {
     let kind = select(vec![TokenKind::Simple, TokenKind::Jwt]);
     let limits = (0..3u64, 0..5u64).prop_map(|(per_user, total)| TokenLimits { per_user, total });
     let lag = || prop::bool::weighted(0.2).prop_map(u64::from);
     let login = (user(), lag(), kind, limits);
     let step = prop_oneof![
-        22 => (caller_spec(), op()).prop_map(|(spec, op)| LogStep::Request(spec, op)),
-        4 => login.prop_map(|(name, lag, kind, limits)| LogStep::Login(name, lag, kind, limits)),
-        2 => (caller_spec(), vec(any::<usize>(), 0..4)).prop_map(|(spec, used)| LogStep::Refresh(spec, used)),
-        1 => (caller_spec(), vec((any::<usize>(), lag()), 0..3)).prop_map(|(spec, due)| LogStep::Expire(spec, due)),
-        1 => (caller_spec(), 0..12i64).prop_map(|(spec, revision)| LogStep::Request(spec, Op::Compact(revision))),
-        1 => Just(LogStep::Empty),
+        22 => (caller_spec(), op()).prop_map(|(spec, op)| GeneratedLogEntry::Request(spec, op)),
+        4 => login.prop_map(|(name, lag, kind, limits)| GeneratedLogEntry::Login(name, lag, kind, limits)),
+        2 => (caller_spec(), vec(any::<usize>(), 0..4)).prop_map(|(spec, used)| GeneratedLogEntry::Refresh(spec, used)),
+        1 => (caller_spec(), vec((any::<usize>(), lag()), 0..3)).prop_map(|(spec, due)| GeneratedLogEntry::Expire(spec, due)),
+        1 => (caller_spec(), 0..12i64).prop_map(|(spec, revision)| GeneratedLogEntry::Request(spec, Op::Compact(revision))),
+        1 => Just(GeneratedLogEntry::Empty),
     ];
     vec(step, 0..70)
 }
@@ -229,7 +229,7 @@ impl TestMember {
             Op::AuthEnable,
         ] {
             member
-                .step(&LogStep::Request(CallerSpec::Internal, op))
+                .step(&GeneratedLogEntry::Request(GeneratedCaller::Internal, op))
                 .result
                 .unwrap();
         }
@@ -244,7 +244,7 @@ impl TestMember {
         }
     }
 
-    fn step(&mut self, step: &LogStep) -> AppliedEntry {
+    fn step(&mut self, step: &GeneratedLogEntry) -> AppliedEntry {
         let index = self.state.meta().applied_index + 1;
         let command = self.entry(step).map(|(caller, op)| Command {
             request_id: index,
@@ -260,17 +260,17 @@ impl TestMember {
         applied
     }
 
-    fn entry(&self, step: &LogStep) -> Option<(Caller, Op)> {
+    fn entry(&self, step: &GeneratedLogEntry) -> Option<(Caller, Op)> {
         match step {
-            LogStep::Request(spec, op) => Some((self.caller(spec), op.clone())),
-            LogStep::Refresh(spec, used) => {
+            GeneratedLogEntry::Request(spec, op) => Some((self.caller(spec), op.clone())),
+            GeneratedLogEntry::Refresh(spec, used) => {
                 let keys = used
                     .iter()
                     .filter_map(|token_index| self.token(*token_index))
                     .collect();
                 Some((self.caller(spec), Op::TokenRefresh(keys)))
             }
-            LogStep::Expire(spec, due) => {
+            GeneratedLogEntry::Expire(spec, due) => {
                 let key = |(token_index, lag): &(usize, u64)| {
                     let key = self.token(*token_index)?;
                     let count = self
@@ -282,7 +282,7 @@ impl TestMember {
                 let due = due.iter().filter_map(key).collect();
                 Some((self.caller(spec), Op::TokenExpire(due)))
             }
-            LogStep::Login(user, lag, kind, limits) => {
+            GeneratedLogEntry::Login(user, lag, kind, limits) => {
                 let epoch = self
                     .state
                     .login_record(user)
@@ -298,7 +298,7 @@ impl TestMember {
                 };
                 Some((Caller::ANONYMOUS, Op::Authenticate(login)))
             }
-            LogStep::Empty => None,
+            GeneratedLogEntry::Empty => None,
         }
     }
 
@@ -308,24 +308,24 @@ impl TestMember {
         Some(self.issued[token_index].1)
     }
 
-    fn caller(&self, spec: &CallerSpec) -> Caller {
+    fn caller(&self, spec: &GeneratedCaller) -> Caller {
         let now = self.state.auth_revision();
         let (identity, auth_revision) = match spec {
-            CallerSpec::Internal => (CallerIdentity::Internal, 0),
-            CallerSpec::Anonymous => return Caller::ANONYMOUS,
-            CallerSpec::Certificate(user, lag) => {
+            GeneratedCaller::Internal => (CallerIdentity::Internal, 0),
+            GeneratedCaller::Anonymous => return Caller::ANONYMOUS,
+            GeneratedCaller::Certificate(user, lag) => {
                 let identity = CallerIdentity::User(user.clone(), Credential::Certificate);
                 (identity, now.saturating_sub(*lag))
             }
-            CallerSpec::Jwt(user, lag) => {
+            GeneratedCaller::Jwt(user, lag) => {
                 let claim = now.saturating_sub(*lag);
                 (
                     CallerIdentity::User(user.clone(), Credential::Jwt(claim)),
                     claim,
                 )
             }
-            CallerSpec::Token(_) if self.issued.is_empty() => return Caller::ANONYMOUS,
-            CallerSpec::Token(token_index) => {
+            GeneratedCaller::Token(_) if self.issued.is_empty() => return Caller::ANONYMOUS,
+            GeneratedCaller::Token(token_index) => {
                 let (user, key, epoch) = &self.issued[token_index % self.issued.len()];
                 let credential = Credential::SimpleToken(*key, *epoch);
                 (CallerIdentity::User(user.clone(), credential), now)
@@ -384,7 +384,7 @@ fn assert_access_matches_records(member: &TestMember) {
         return;
     }
     for user in ["root", "alice", "bob", "nobody"].map(UserName::from) {
-        let caller = member.caller(&CallerSpec::Certificate(user.clone(), 0));
+        let caller = member.caller(&GeneratedCaller::Certificate(user.clone(), 0));
         for key in KEYS {
             let range = RawRange {
                 key: Bytes::from_static(key),
@@ -405,8 +405,8 @@ fn assert_access_matches_records(member: &TestMember) {
                 prev_kv: false,
             });
             let written = trial
-                .step(&LogStep::Request(
-                    CallerSpec::Certificate(user.clone(), 0),
+                .step(&GeneratedLogEntry::Request(
+                    GeneratedCaller::Certificate(user.clone(), 0),
                     delete,
                 ))
                 .result;
@@ -441,7 +441,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(192))]
 
     #[test]
-    fn state_restored_from_the_store_equals_live_state_after_every_log_entry(steps in steps()) {
+    fn restoring_from_the_store_always_reproduces_the_live_state(steps in steps()) {
         let mut member = TestMember::new();
         for step in &steps {
             let before = member.state.clone();
@@ -456,7 +456,7 @@ proptest! {
     }
 
     #[test]
-    fn restart_at_any_log_position_gives_the_same_results(steps in steps(), at in 0..60usize) {
+    fn restarting_at_any_log_index_does_not_change_later_results(steps in steps(), at in 0..60usize) {
         let mut member = TestMember::new();
         let (first, rest) = steps.split_at(at.min(steps.len()));
         for step in first {
@@ -470,7 +470,7 @@ proptest! {
     }
 
     #[test]
-    fn permission_checks_match_the_stored_records(steps in steps()) {
+    fn permission_checks_agree_with_the_stored_users_and_roles(steps in steps()) {
         let mut member = TestMember::new();
         for (at, step) in steps.iter().enumerate() {
             member.step(step);
@@ -482,12 +482,12 @@ proptest! {
     }
 
     #[test]
-    fn login_respects_token_limits_and_evicts_only_the_users_own_tokens(steps in steps()) {
+    fn login_enforces_token_limits_without_evicting_tokens_of_other_users(steps in steps()) {
         let mut member = TestMember::new();
         for step in &steps {
             let before = member.state.image().tokens;
             let applied = member.step(step);
-            let (LogStep::Login(user, _, _, limits), Ok(ApplyResponse::Authenticated(key))) = (step, &applied.result) else {
+            let (GeneratedLogEntry::Login(user, _, _, limits), Ok(ApplyResponse::Authenticated(key))) = (step, &applied.result) else {
                 continue;
             };
             let after = member.state.image().tokens;
@@ -514,9 +514,9 @@ proptest! {
         prop_assume!(known.is_some_and(|role| role.iter().all(|known| known.range != permission.range)));
         let range = permission.range.clone();
         let grant = Op::RoleGrantPermission("r".into(), Some(permission));
-        prop_assume!(member.step(&LogStep::Request(CallerSpec::Internal, grant)).result.is_ok());
+        prop_assume!(member.step(&GeneratedLogEntry::Request(GeneratedCaller::Internal, grant)).result.is_ok());
         let revoke = Op::RoleRevokePermission("r".into(), range);
-        prop_assert_eq!(member.step(&LogStep::Request(CallerSpec::Internal, revoke)).result, Ok(ApplyResponse::Done));
+        prop_assert_eq!(member.step(&GeneratedLogEntry::Request(GeneratedCaller::Internal, revoke)).result, Ok(ApplyResponse::Done));
         let after = member.state.image();
         prop_assert_eq!(&after.roles, &before.roles);
         prop_assert_eq!(&after.users, &before.users);
@@ -531,7 +531,7 @@ proptest! {
             member.step(step);
         }
         let everything = RawRange { key: Bytes::from_static(b"\0"), range_end: Bytes::from_static(b"\0") };
-        let cluster = member.caller(&CallerSpec::Internal);
+        let cluster = member.caller(&GeneratedCaller::Internal);
         let meta = member.state.meta();
         let read = |member: &TestMember, revision| {
             let then = Range { range: everything.clone(), revision, ..Range::default() };
@@ -539,7 +539,7 @@ proptest! {
         };
         let all = 1..=meta.kv_revision;
         let before: Vec<_> = all.clone().map(|revision| read(&member, revision)).collect();
-        let applied = member.step(&LogStep::Request(CallerSpec::Internal, Op::Compact(at)));
+        let applied = member.step(&GeneratedLogEntry::Request(GeneratedCaller::Internal, Op::Compact(at)));
         if at <= meta.compact_revision {
             prop_assert_eq!(applied.result, Err(ApplyError::Compacted));
             return Ok(());
@@ -566,7 +566,7 @@ proptest! {
     fn later_entries_do_not_change_reads_or_hashes_at_old_revisions(steps in steps()) {
         let mut member = TestMember::new();
         let everything = RawRange { key: Bytes::from_static(b"\0"), range_end: Bytes::from_static(b"\0") };
-        let cluster = member.caller(&CallerSpec::Internal);
+        let cluster = member.caller(&GeneratedCaller::Internal);
         let mut past = BTreeMap::new();
         for step in &steps {
             let compacted = member.state.meta().compact_revision;

@@ -14,17 +14,17 @@ const EVENTS_MAX: usize = 1000;
 const BYTES_MAX: usize = 64 << 20;
 
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(super) struct EventHistory {
+pub(super) struct V2EventHistory {
     events: OrdMap<u64, V2KeyEvent>,
     /// Total size in bytes of the key values that the events in `events` contain.
     bytes: usize,
 }
 
-impl EventHistory {
-    pub(super) fn restore(events: BTreeMap<u64, V2KeyEvent>) -> EventHistory {
+impl V2EventHistory {
+    pub(super) fn restore(events: BTreeMap<u64, V2KeyEvent>) -> V2EventHistory {
         let bytes = events.values().map(bytes).sum();
         let events = events.into_iter().collect();
-        EventHistory { events, bytes }
+        V2EventHistory { events, bytes }
     }
 
     pub(super) fn events(&self) -> BTreeMap<u64, V2KeyEvent> {

@@ -31,8 +31,8 @@ pub use path::{Path, V2KeyScope};
 pub use record::*;
 
 use auth::V2AuthStore;
-use history::EventHistory;
-use tree::NodeTree;
+use history::V2EventHistory;
+use tree::V2KeyTree;
 
 pub use crate::deprecated::state_v2::*;
 
@@ -42,9 +42,9 @@ pub struct V2State {
     /// The metadata of the v2 state, in the form in which it is stored. The metadata includes a flag for whether auth
     /// is enabled. Permission checks do not use that flag; they use the one in [`V2AuthStore`].
     meta: V2StateMeta,
-    tree: NodeTree,
+    tree: V2KeyTree,
     auth: V2AuthStore,
-    history: EventHistory,
+    history: V2EventHistory,
 }
 
 /// The response to a v2 command that was applied successfully.
@@ -71,13 +71,13 @@ impl V2State {
         } = image;
         V2State {
             meta,
-            tree: NodeTree::restore(nodes),
+            tree: V2KeyTree::restore(nodes),
             auth: V2AuthStore {
                 enabled: meta.auth_enabled,
                 users: users.into_iter().collect(),
                 roles: roles.into_iter().collect(),
             },
-            history: EventHistory::restore(events),
+            history: V2EventHistory::restore(events),
         }
     }
 

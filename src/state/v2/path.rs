@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn non_utf8_paths_stay_distinct_and_display_lossily() {
+    fn distinct_non_utf8_paths_stay_distinct_although_they_display_alike() {
         let [one, other] = [b"/a\xff", b"/a\xfe"].map(|name| Path::new(name).unwrap());
         assert_ne!(one, other);
         assert_eq!(one.to_string(), "/a\u{fffd}");
@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn path_is_hidden_only_by_underscore_segments_below_the_listed_directory() {
+    fn only_underscore_segments_below_the_listed_directory_hide_a_path() {
         let path = |text: &str| Path::new(text).unwrap();
         assert!(path("/a/_b").is_hidden());
         assert!(!path("/_a/b").is_hidden());

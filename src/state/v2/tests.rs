@@ -202,7 +202,7 @@ fn non_recursive_directory_delete_requires_an_empty_directory() {
 }
 
 #[test]
-fn v2_keys_and_directories_expire_in_time_order_with_their_descendants() {
+fn v2_keys_and_directories_expire_in_order_of_their_expiry_time() {
     let mut fixture = V2Fixture::default();
     let until = |write, expiry| KeyWrite {
         expires: Some(expiry),
@@ -356,7 +356,7 @@ fn v2_directory_listing_shows_only_children_that_the_caller_may_read() {
 
 /// A permission on the pattern `/d/*` allows a request for `/d/` if `/d` is a directory, but not if `/d` is a key.
 #[test]
-fn trailing_slash_gives_access_to_a_directory_but_not_to_a_key() {
+fn directory_permission_does_not_cover_a_key_at_the_same_path() {
     let mut fixture = V2Fixture::default();
     fixture.write(put("/d/a", "v"));
     let alice = fixture.user("alice", &["/d/*"], &["/d/*"]);
@@ -481,7 +481,7 @@ fn user_roles_are_changed_by_grant_and_revoke() {
 }
 
 #[test]
-fn precomputed_v2_auth_writes_overwrite_concurrent_changes_as_in_etcd() {
+fn v2_role_change_computed_before_apply_overwrites_a_concurrent_grant() {
     let mut fixture = V2Fixture::default();
     fixture.user("u", &["/a"], &[]);
     let revoke = |pattern: &str| {

@@ -9,7 +9,7 @@ use std::ops::Bound;
 
 /// The tree of all v2 keys and directories. The root directory always exists and is not stored.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(super) struct NodeTree {
+pub(super) struct V2KeyTree {
     nodes: OrdMap<Path, V2TreeNode>,
     /// The nodes that have a TTL, ordered by expiry time.
     by_expiry: OrdSet<(i64, Path)>,
@@ -25,9 +25,9 @@ const ROOT: V2TreeNode = V2TreeNode {
     expires: None,
 };
 
-impl NodeTree {
-    pub(super) fn restore(nodes: BTreeMap<Path, V2TreeNode>) -> NodeTree {
-        let mut tree = NodeTree::default();
+impl V2KeyTree {
+    pub(super) fn restore(nodes: BTreeMap<Path, V2TreeNode>) -> V2KeyTree {
+        let mut tree = V2KeyTree::default();
         for (path, node) in nodes {
             tree.put(path, node);
         }
@@ -136,8 +136,8 @@ impl NodeTree {
 mod tests {
     use super::*;
 
-    fn tree(paths: &[&str]) -> NodeTree {
-        let mut tree = NodeTree::default();
+    fn tree(paths: &[&str]) -> V2KeyTree {
+        let mut tree = V2KeyTree::default();
         for text in paths {
             let path = Path::new(text).unwrap();
             let content = match text.ends_with('/') {
@@ -168,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn failed_v2_lookup_reports_first_missing_or_non_directory_path_prefix() {
+    fn failed_v2_lookup_names_the_first_bad_path_segment() {
         let tree = tree(&["/a/", "/a/b"]);
         let find = |text: &str| tree.find(&Path::new(text).unwrap()).map(drop);
         let parse = |text: &str| Path::new(text).unwrap();

@@ -17,13 +17,13 @@ pub(super) struct BlobAllocator {
     /// Number of blocks without any reference.
     free: usize,
     /// Contiguous range of free bytes in the blob file. New blobs are allocated from the start of this range.
-    run: Range<u64>,
+    free_range: Range<u64>,
     /// Number of free blocks that lay in gaps in the blob file when a search for a large enough gap last failed. The
     /// allocator does not search again until it has more free blocks than this.
     skipped: usize,
     /// Whether the allocator does not know yet which blocks of the file are in use. This is the case while the store is
     /// being opened.
-    is_unknown: bool,
+    is_usage_unknown: bool,
 }
 
 impl BlobAllocator {
@@ -32,8 +32,8 @@ impl BlobAllocator {
     pub(super) fn append_only(len: u64) -> BlobAllocator {
         BlobAllocator {
             ref_counts: vec![1; blocks(0..len).len()],
-            run: len..u64::MAX,
-            is_unknown: true,
+            free_range: len..u64::MAX,
+            is_usage_unknown: true,
             ..BlobAllocator::default()
         }
     }
@@ -41,11 +41,11 @@ impl BlobAllocator {
     /// Allocates `len` bytes in the blob file, and returns their offset. The bytes are placed as close behind the
     /// previous allocation as free space allows.
     pub(super) fn allocate(&mut self, len: u64) -> u64 {
-        if self.run.end - self.run.start < len {
-            self.run = self.next_run(len);
+        if self.free_range.end - self.free_range.start < len {
+            self.free_range = self.next_free_range(len);
         }
-        let offset = self.run.start;
-        self.run.start += len;
+        let offset = self.free_range.start;
+        self.free_range.start += len;
         self.add(offset..offset + len);
         offset
     }
@@ -55,10 +55,10 @@ impl BlobAllocator {
     /// The allocator switches to filling gaps when two conditions hold. First, at least a quarter of the file is free.
     /// Second, the free space has grown by more than an eighth since the last search that found no usable gap.
     pub(super) fn maybe_reuse_gaps(&mut self) {
-        let is_at_end = self.run.end == u64::MAX;
+        let is_at_end = self.free_range.end == u64::MAX;
         let is_worth_it = self.free > self.skipped + self.skipped / 8;
         if is_at_end && is_worth_it && self.free >= self.ref_counts.len() / 4 {
-            self.run = 0..0;
+            self.free_range = 0..0;
         }
     }
 
@@ -70,7 +70,7 @@ impl BlobAllocator {
 
     /// Records that a row no longer refers to `blob`.
     pub(super) fn release(&mut self, blob: BlobRef) {
-        if self.is_unknown {
+        if self.is_usage_unknown {
             return;
         }
         for block in blocks(blob.offset..blob.end()) {
@@ -90,7 +90,7 @@ impl BlobAllocator {
     /// Prepares the allocator for defragmentation, by making the next allocation search for free space from the start
     /// of the file. Returns the size in bytes that the file would have if it had no gaps.
     pub(super) fn begin_packing(&mut self) -> u64 {
-        self.run = 0..0;
+        self.free_range = 0..0;
         (self.ref_counts.len() - self.free) as u64 * BLOCK
     }
 
@@ -101,7 +101,7 @@ impl BlobAllocator {
         let used = used.map_or(0, |last| last + 1);
         self.free -= self.ref_counts.len() - used;
         self.ref_counts.truncate(used);
-        self.run = 0..0;
+        self.free_range = 0..0;
         used as u64 * BLOCK
     }
 
@@ -119,9 +119,9 @@ impl BlobAllocator {
 
     /// Returns the byte range of the next free gap in the blob file that has room for `len` bytes. If there is no such
     /// gap, returns a range that starts after the last allocated block and ends at `u64::MAX`.
-    fn next_run(&mut self, len: u64) -> Range<u64> {
+    fn next_free_range(&mut self, len: u64) -> Range<u64> {
         let wanted = usize::try_from(len.div_ceil(BLOCK)).unwrap_or(usize::MAX);
-        let from = usize::try_from(self.run.end / BLOCK).unwrap_or(usize::MAX);
+        let from = usize::try_from(self.free_range.end / BLOCK).unwrap_or(usize::MAX);
         let from = from.min(self.ref_counts.len());
         let mut start = from;
         for block in from..self.ref_counts.len() {
@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn blob_allocator_only_appends_until_it_knows_the_used_blocks() {
+    fn blob_allocator_reuses_no_space_until_it_knows_which_blocks_are_used() {
         let mut space = BlobAllocator::append_only(BLOCK * 3 + 1);
         assert_eq!(space.allocate(10), BLOCK * 3 + 1);
         space.maybe_reuse_gaps();

@@ -6,12 +6,12 @@ use crate::storage::panic_guard::StoreHealth;
 
 /// Guard that syncs the blob file when it is dropped. Drop it after the last transaction has ended and before the
 /// database is dropped.
-pub(in crate::storage) struct BlobCloseGuard {
+pub(in crate::storage) struct BlobFileSyncGuard {
     pub(in crate::storage) blobs: BlobFile,
     pub(in crate::storage) health: StoreHealth,
 }
 
-impl Drop for BlobCloseGuard {
+impl Drop for BlobFileSyncGuard {
     fn drop(&mut self) {
         // A later sync does not recover the data that a failed sync has lost.
         if self.blobs.sync().is_err() || self.blobs.state().has_failed_sync {

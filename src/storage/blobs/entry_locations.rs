@@ -6,7 +6,7 @@ use super::BlobRef;
 use bytes::Bytes;
 use std::collections::BTreeMap;
 
-/// Maximum total size in bytes of the log entries that `EntryLocations` tracks. It keeps the data of those entries in
+/// Maximum total size in bytes of the log entries that `LogEntryBlobOffsets` tracks. It keeps the data of those entries in
 /// memory. The entries have been stored but not yet applied, so raft holds the same data in memory anyway.
 const TRACKED_BYTES_MAX: usize = 16 << 20;
 
@@ -14,16 +14,16 @@ const TRACKED_BYTES_MAX: usize = 16 << 20;
 /// address of their data. When an entry is applied, its values can then point into the entry's blob instead of being
 /// written again.
 #[derive(Debug, Default)]
-pub(super) struct EntryLocations {
+pub(super) struct LogEntryBlobOffsets {
     /// The tracked log entries. The map key is the memory address of an entry's data. Each map value holds a clone of
     /// the entry's `Bytes`, which keeps that memory from being reused. The address ranges of two entries therefore
     /// never overlap.
-    entries: BTreeMap<usize, EntryLocation>,
+    entries: BTreeMap<usize, LogEntryInBlobFile>,
     bytes: usize,
 }
 
 #[derive(Debug)]
-struct EntryLocation {
+struct LogEntryInBlobFile {
     bytes: Bytes,
     /// Offset of the entry's data in the blob file.
     offset: u64,
@@ -31,11 +31,11 @@ struct EntryLocation {
     index: u64,
 }
 
-impl EntryLocations {
+impl LogEntryBlobOffsets {
     /// Records that the data of the log entry at `index` is stored in the blob file at `blob`. `bytes` is the in-memory
     /// copy of that data.
     pub(super) fn add(&mut self, index: u64, bytes: &Bytes, blob: BlobRef) {
-        let source = EntryLocation {
+        let source = LogEntryInBlobFile {
             bytes: bytes.clone(),
             offset: blob.offset,
             index,
@@ -74,8 +74,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn blob_offset_is_found_only_for_slices_of_unapplied_log_entries() {
-        let mut sources = EntryLocations::default();
+    fn blob_offset_lookup_finds_only_bytes_inside_an_unapplied_log_entry() {
+        let mut sources = LogEntryBlobOffsets::default();
         let entry = Bytes::from(vec![1; 100]);
         let blob = BlobRef::new(1_000, &entry).unwrap();
         sources.add(3, &entry, blob);

@@ -13,14 +13,14 @@ mod packing;
 mod reference;
 
 pub(super) use change::BlobChangeSet;
-pub(super) use close_guard::BlobCloseGuard;
-pub(super) use packing::BlobPacker;
+pub(super) use close_guard::BlobFileSyncGuard;
+pub(super) use packing::BlobDefragmenter;
 pub(super) use reference::{BlobRef, join, split};
 
 use super::StorageError;
 use allocator::BlobAllocator;
 use bytes::Bytes;
-use entry_locations::EntryLocations;
+use entry_locations::LogEntryBlobOffsets;
 use raft::eraftpb::Entry;
 use redb::StorageBackend;
 use std::collections::VecDeque;
@@ -84,7 +84,7 @@ struct BlobFileState {
     witness: Option<BlobRef>,
     /// Records where the data of unapplied log entries is stored in the blob file. When such an entry is applied, its
     /// values can refer to that data instead of being written again.
-    entry_locations: EntryLocations,
+    entry_locations: LogEntryBlobOffsets,
     /// Counts the live `BlobReader`s that were created since the store was last synced. Each such reader holds a clone
     /// of this `Arc`, so the `Arc`'s reference count tracks their number.
     readers: Arc<()>,
@@ -123,7 +123,7 @@ impl BlobFile {
             written: 0,
             last: None,
             witness: None,
-            entry_locations: EntryLocations::default(),
+            entry_locations: LogEntryBlobOffsets::default(),
             readers: Arc::default(),
             freed: Vec::new(),
             retired: VecDeque::new(),
@@ -172,7 +172,7 @@ impl BlobFile {
         }
         // Blobs released while the store was being opened are not in `used`, so they must not be freed again.
         (state.freed, state.retired) = (Vec::new(), VecDeque::new());
-        state.entry_locations = EntryLocations::default();
+        state.entry_locations = LogEntryBlobOffsets::default();
         state.space = BlobAllocator::default();
         used.iter()
             .for_each(|blob| state.space.add_reference(*blob));

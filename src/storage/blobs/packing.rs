@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 /// Shrinks the blob file during defragmentation. It moves blobs from the end of the file into free gaps nearer the
 /// start, and updates the table rows that refer to the moved blobs.
-pub(in crate::storage) struct BlobPacker {
+pub(in crate::storage) struct BlobDefragmenter {
     reader: BlobReader,
     change: BlobChangeSet,
     /// Offset to which defragmentation tries to shrink the blob file. Each blob that extends beyond this offset is
@@ -17,11 +17,11 @@ pub(in crate::storage) struct BlobPacker {
     moved: BTreeMap<u64, (u64, u64)>,
 }
 
-impl BlobPacker {
-    pub(in crate::storage) fn new(blobs: &BlobFile) -> BlobPacker {
+impl BlobDefragmenter {
+    pub(in crate::storage) fn new(blobs: &BlobFile) -> BlobDefragmenter {
         blobs.state().reclaim();
         let limit = blobs.state().space.begin_packing();
-        BlobPacker {
+        BlobDefragmenter {
             reader: blobs.reader(),
             change: blobs.begin_change(),
             limit,
@@ -62,14 +62,14 @@ impl BlobPacker {
         Ok(Some(join(moved, rest)))
     }
 
-    /// Moves the witness blob in the same way as [`BlobPacker::relocate`], and also records its new location. `row` is
+    /// Moves the witness blob in the same way as [`BlobDefragmenter::relocate`], and also records its new location. `row` is
     /// the row that refers to the witness blob.
     ///
     /// The witness blob is the last blob that was written before the store was synced. If startup cannot read that
     /// blob, the blob file is an outdated copy.
     ///
     /// # Errors
-    /// Fails in the same cases as [`BlobPacker::relocate`].
+    /// Fails in the same cases as [`BlobDefragmenter::relocate`].
     pub(in crate::storage) fn relocate_witness(
         &mut self,
         row: &[u8],

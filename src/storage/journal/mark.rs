@@ -7,7 +7,7 @@
 //! overwrite it. Until that record is durable, only the marker shows that the journal belongs to the store.
 
 use super::record::{COMMIT_TAG, HEADER_BYTES, record_at, seed};
-use crate::storage::load::StorePosition;
+use crate::storage::load::StoreCommitProgress;
 use xxhash_rust::xxh3::xxh3_64;
 
 /// Magic bytes at the start of a `JournalSyncMarker` in the journal file. They cannot be mistaken for the start of a
@@ -88,7 +88,7 @@ pub(super) fn find(bytes: &[u8]) -> Vec<JournalSyncMarker> {
 /// is not enough, because the power may have failed after the marker was written but before the store was synced.
 pub(super) fn is_newer_than_store(
     marks: &[JournalSyncMarker],
-    store: StorePosition,
+    store: StoreCommitProgress,
     bytes: &[u8],
 ) -> bool {
     let mut later = marks
@@ -104,7 +104,7 @@ pub(super) fn is_newer_than_store(
 pub(super) fn describe_mismatch(
     bytes: &[u8],
     marks: &[JournalSyncMarker],
-    store: StorePosition,
+    store: StoreCommitProgress,
 ) -> &'static str {
     let own = marks.iter().filter(|mark| mark.store_id == store.store_id);
     let marked = own.map(|mark| mark.generation).max();

@@ -19,7 +19,7 @@ mod write_buffer;
 pub(super) use write_buffer::WriteBuffer;
 
 use super::StorageError;
-use super::load::StorePosition;
+use super::load::StoreCommitProgress;
 use crate::pb::gatehousepb as pb;
 use crate::planted::{Bug, planted};
 use mark::MARK_BYTES;
@@ -33,12 +33,12 @@ use std::io;
 ///
 /// The limit bounds the time that startup spends replaying the journal. It also bounds the memory that the store uses
 /// for unsynced changes.
-const GENERATION_BYTES_SOFT_MAX: u64 = 16 << 20;
+const BYTES_BETWEEN_STORE_SYNCS_SOFT_MAX: u64 = 16 << 20;
 
 /// Maximum number of records that the journal collects between two syncs of the store. When the journal reaches this
 /// limit, the store is synced and the journal restarts at offset 0. The limit is small in the simulation build, so that
 /// even a short simulation reaches it many times.
-const GENERATION_RECORDS_MAX: u64 = if cfg!(simulated) { 8 } else { 1 << 20 };
+const RECORDS_BETWEEN_STORE_SYNCS_MAX: u64 = if cfg!(simulated) { 8 } else { 1 << 20 };
 
 /// Number of bytes by which the journal file grows at a time. The new space is filled with zeros, so that later syncs
 /// need not update file system metadata.
@@ -56,7 +56,8 @@ const SEARCHED_BYTES_MAX: usize = 1 << 30;
 
 /// Maximum size in bytes of a journal file. No valid journal is larger. Startup rejects a larger file, because it has
 /// to read the whole file into memory.
-const BYTES_MAX: u64 = GENERATION_BYTES_SOFT_MAX + (RECORD_BYTES_MAX + GROWTH_BYTES) as u64;
+const BYTES_MAX: u64 =
+    BYTES_BETWEEN_STORE_SYNCS_SOFT_MAX + (RECORD_BYTES_MAX + GROWTH_BYTES) as u64;
 
 #[derive(Debug)]
 pub(super) struct Journal {
@@ -96,7 +97,7 @@ impl Journal {
     /// journal does not match the store, and [`StorageError::Failed`] on a disk error.
     pub(super) fn open(
         file: Box<dyn StorageBackend>,
-        position: StorePosition,
+        position: StoreCommitProgress,
     ) -> Result<(Journal, Vec<pb::JournalRecord>), StorageError> {
         let len = file.len().map_err(redb::Error::Io)?;
         if len > BYTES_MAX {
@@ -121,7 +122,7 @@ impl Journal {
         let marks = mark::find(&bytes);
         let has_record = bytes.iter().take(HEADER_BYTES).any(|byte| *byte != 0);
         journal.is_blank = !has_record && marks.iter().all(|mark| mark.generation <= 1);
-        journal.begin_generation(position.generation);
+        journal.restart_after_store_sync(position.generation);
         let own = (position.store_id, position.generation);
         let own = marks
             .iter()
@@ -156,7 +157,7 @@ impl Journal {
 
     /// Restarts the journal at offset 0, and invalidates all records that it holds. Call this after transaction number
     /// `commit` has synced the store, because the store then contains the data of those records.
-    pub(super) fn begin_generation(&mut self, commit: u64) {
+    pub(super) fn restart_after_store_sync(&mut self, commit: u64) {
         self.seed = seed(self.store_id, commit);
         (self.end, self.records, self.newest) = (0, 0, commit);
     }
@@ -169,7 +170,7 @@ impl Journal {
     ///
     /// # Errors
     /// Returns an I/O error if the write or the sync fails. The marker may or may not be on disk then.
-    pub(super) fn write_mark(&mut self, commit: u64) -> io::Result<()> {
+    pub(super) fn write_sync_marker(&mut self, commit: u64) -> io::Result<()> {
         self.write_mark_after(self.end, commit)
     }
 
@@ -192,7 +193,8 @@ impl Journal {
     /// Returns whether the journal has reached its maximum size or its maximum number of records. The caller should
     /// then sync the store, after which the journal restarts empty.
     pub(super) fn is_full(&self) -> bool {
-        self.end >= GENERATION_BYTES_SOFT_MAX || self.records >= GENERATION_RECORDS_MAX
+        self.end >= BYTES_BETWEEN_STORE_SYNCS_SOFT_MAX
+            || self.records >= RECORDS_BETWEEN_STORE_SYNCS_MAX
     }
 
     /// Appends `record` to the journal file, and syncs the file to disk.

@@ -5,7 +5,7 @@
 
 use crate::state::{KvRecord, KvRevision, StateMeta, StoreWrite};
 use crate::storage::blobs::BlobRef;
-use crate::storage::reader::KvTableView;
+use crate::storage::reader::KvTableSnapshot;
 use imbl::OrdMap;
 use raft::eraftpb::{Entry, HardState};
 use std::sync::Arc;
@@ -47,7 +47,7 @@ pub(in crate::storage) struct WriteBuffer {
     has_removals: bool,
     /// Cached read-only snapshot of the `kv` table, which shows the table as the last store transaction left it. The
     /// field is `None` after each transaction, until the next read opens a new snapshot.
-    pub(in crate::storage) table_view: Option<Arc<KvTableView>>,
+    pub(in crate::storage) table_view: Option<Arc<KvTableSnapshot>>,
 }
 
 impl WriteBuffer {

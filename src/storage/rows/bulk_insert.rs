@@ -1,7 +1,7 @@
 //! Bulk insertion of sorted rows at the end of a table, as for key versions and log entries. With single inserts, redb
 //! splits each full page and leaves both halves half empty. Inserting through a cursor fills each page.
 
-use super::row_checksum::RowKey;
+use super::row_checksum::PrintableTableKey;
 use crate::storage::StorageError;
 use redb::{CursorError, Table};
 use std::ops::Bound;
@@ -11,7 +11,7 @@ use std::ops::Bound;
 /// As long as each key is greater than all keys in the table, the rows are appended through a redb cursor, which fills
 /// each page completely. Other rows are inserted one by one. If such an insert overwrites a row, `replaced` is called
 /// with the old row.
-pub(in crate::storage) fn put_in_order<'k, K: RowKey, R: AsRef<[u8]>>(
+pub(in crate::storage) fn put_in_order<'k, K: PrintableTableKey, R: AsRef<[u8]>>(
     table: &mut Table<'_, K, &'static [u8]>,
     rows: impl IntoIterator<Item = (K::SelfType<'k>, R)>,
     mut replaced: impl FnMut(&K::SelfType<'k>, &[u8]),
@@ -49,7 +49,7 @@ mod tests {
     }
 
     #[test]
-    fn bulk_insert_fills_redb_pages_and_overwrites_existing_keys() {
+    fn bulk_insert_packs_redb_pages_densely_and_can_overwrite_existing_keys() {
         let memory = redb::backends::InMemoryBackend::new();
         let database = Database::builder().create_with_backend(memory).unwrap();
         let store = database.begin_write().unwrap();

@@ -21,36 +21,36 @@ pub(in crate::storage) const CHECKSUM_BYTES: usize = 8;
 pub(in crate::storage) type ChecksummedTable<K> = TableDefinition<'static, K, &'static [u8]>;
 
 /// A table key that can be shown in an error message.
-pub(in crate::storage) trait RowKey: redb::Key + 'static {
+pub(in crate::storage) trait PrintableTableKey: redb::Key + 'static {
     /// Formats the key for an error message.
     fn name(key: &Self::SelfType<'_>) -> String;
 }
 
-impl RowKey for &'static str {
+impl PrintableTableKey for &'static str {
     fn name(key: &&str) -> String {
         format!("`{key}`")
     }
 }
 
-impl RowKey for u64 {
+impl PrintableTableKey for u64 {
     fn name(key: &u64) -> String {
         key.to_string()
     }
 }
 
-impl RowKey for i64 {
+impl PrintableTableKey for i64 {
     fn name(key: &i64) -> String {
         key.to_string()
     }
 }
 
-impl RowKey for (i64, i64) {
+impl PrintableTableKey for (i64, i64) {
     fn name((main, sub): &(i64, i64)) -> String {
         format!("{main}.{sub}")
     }
 }
 
-impl RowKey for &'static [u8] {
+impl PrintableTableKey for &'static [u8] {
     fn name(key: &&[u8]) -> String {
         key.iter().fold(String::new(), |mut name, byte| {
             let _ = write!(name, "{byte:02x}");
@@ -60,7 +60,7 @@ impl RowKey for &'static [u8] {
 }
 
 /// Returns `row` with its checksum appended. The checksum also covers `key` and the name of `table`.
-pub(in crate::storage) fn append_checksum<K: RowKey>(
+pub(in crate::storage) fn append_checksum<K: PrintableTableKey>(
     table: ChecksummedTable<K>,
     key: &K::SelfType<'_>,
     mut row: Vec<u8>,
@@ -75,7 +75,7 @@ pub(in crate::storage) fn append_checksum<K: RowKey>(
 ///
 /// # Errors
 /// Returns [`StorageError::Corrupt`] if the checksum does not match. The error names the table and the key.
-pub(in crate::storage) fn verify_checksum<'r, K: RowKey>(
+pub(in crate::storage) fn verify_checksum<'r, K: PrintableTableKey>(
     table: ChecksummedTable<K>,
     key: &K::SelfType<'_>,
     stored: &'r [u8],
@@ -91,7 +91,11 @@ pub(in crate::storage) fn verify_checksum<'r, K: RowKey>(
     }
 }
 
-fn checksum<K: RowKey>(table: ChecksummedTable<K>, key: &K::SelfType<'_>, row: &[u8]) -> u64 {
+fn checksum<K: PrintableTableKey>(
+    table: ChecksummedTable<K>,
+    key: &K::SelfType<'_>,
+    row: &[u8],
+) -> u64 {
     let table = xxh3_64(table.name().as_bytes());
     let key_seed = xxh3_64_with_seed(K::as_bytes(key).as_ref(), table);
     xxh3_64_with_seed(row, key_seed)
@@ -106,7 +110,7 @@ fn checksum<K: RowKey>(table: ChecksummedTable<K>, key: &K::SelfType<'_>, row: &
 /// # Errors
 /// Returns [`StorageError::Corrupt`] if a checksum does not match, or if the copy has a different number of rows than
 /// the original. The rows are counted because a damaged page could otherwise make rows disappear unnoticed.
-pub(in crate::storage) fn copy<K: RowKey>(
+pub(in crate::storage) fn copy<K: PrintableTableKey>(
     from: &ReadTransaction,
     to: &WriteTransaction,
     table: ChecksummedTable<K>,
@@ -120,7 +124,7 @@ pub(in crate::storage) fn copy<K: RowKey>(
 ///
 /// # Errors
 /// Returns the errors of [`copy`] and of `change`.
-pub(in crate::storage) fn copy_mapped<K: RowKey>(
+pub(in crate::storage) fn copy_mapped<K: PrintableTableKey>(
     from: &ReadTransaction,
     to: &WriteTransaction,
     table: ChecksummedTable<K>,
@@ -160,7 +164,7 @@ mod tests {
     use crate::storage::tables::{KV, LOG, ROLES, USERS};
 
     #[test]
-    fn row_checksum_fails_under_another_key_or_in_another_table() {
+    fn row_moved_to_another_key_or_table_fails_its_checksum() {
         let stored = append_checksum(USERS, &"alice", b"row".to_vec());
         assert_eq!(verify_checksum(USERS, &"alice", &stored).unwrap(), b"row");
         for elsewhere in [

@@ -14,7 +14,7 @@ pub(super) use staging::copy_staged;
 use super::blobs::{BlobReader, split};
 use super::load::{self, MetaTable};
 use super::panic_guard::StoreHealth;
-use super::row_checksum::{ChecksummedTable, RowKey, append_checksum, verify_checksum};
+use super::row_checksum::{ChecksummedTable, PrintableTableKey, append_checksum, verify_checksum};
 use super::tables::{KV, LEASES, MEMBERS, META, ROLES, STATE_KEY, TOKENS, USERS, V2};
 use super::version::inline_row;
 use super::{Storage, StorageError, StoreFile, record};
@@ -94,7 +94,7 @@ impl SnapshotCursor {
 }
 
 /// A table key that can be encoded as bytes for a snapshot.
-pub(super) trait SnapshotRowKey: RowKey {
+pub(super) trait SnapshotRowKey: PrintableTableKey {
     fn pack(key: &Self::SelfType<'_>) -> Bytes;
     /// Decodes a table key that `pack` has encoded. Returns `None` if `bytes` is not a valid encoding.
     fn unpack(bytes: &[u8]) -> Option<Self::SelfType<'_>>;
@@ -244,7 +244,7 @@ impl StoreSnapshot {
         bytes_soft_max: usize,
         blobs: Option<&BlobReader>,
     ) -> Result<(Vec<EncodedSnapshotRow>, Option<SnapshotCursor>), StorageError> {
-        let mut batch = RowBatch {
+        let mut batch = SnapshotRowBatch {
             rows: Vec::new(),
             bytes: 0,
             bytes_soft_max,
@@ -281,7 +281,11 @@ impl StoreSnapshot {
 
     /// Adds the row that holds the state machine's metadata to `batch`. No other row of the `meta` table belongs in a
     /// snapshot, because the other rows are specific to this member.
-    fn state_row(&self, after: Option<&[u8]>, batch: &mut RowBatch) -> Result<(), StorageError> {
+    fn state_row(
+        &self,
+        after: Option<&[u8]>,
+        batch: &mut SnapshotRowBatch,
+    ) -> Result<(), StorageError> {
         if after.is_none()
             && let Some(row) = self.store.open_table(META)?.get(STATE_KEY)?
         {
@@ -302,7 +306,7 @@ impl StoreSnapshot {
         table: SnapshotRowTable,
         after: Option<&[u8]>,
         blobs: Option<&BlobReader>,
-        batch: &mut RowBatch,
+        batch: &mut SnapshotRowBatch,
     ) -> Result<(), StorageError> {
         let after =
             after.map(|key| K::unpack(key).expect("the cursor holds a key that `pack` produced"));
@@ -331,13 +335,13 @@ impl StoreSnapshot {
     }
 }
 
-struct RowBatch {
+struct SnapshotRowBatch {
     rows: Vec<EncodedSnapshotRow>,
     bytes: usize,
     bytes_soft_max: usize,
 }
 
-impl RowBatch {
+impl SnapshotRowBatch {
     fn is_full(&self) -> bool {
         !self.rows.is_empty() && self.bytes >= self.bytes_soft_max
     }

@@ -7,7 +7,7 @@ use crate::state::{MemberRecord, StateMeta};
 use crate::storage::record::{conf_state, decode_meta, encode_member, encode_meta};
 use crate::storage::row_checksum::{append_checksum, verify_checksum};
 use crate::storage::tables::{MEMBERS, META, STATE_KEY};
-use crate::storage::{Durability, Storage, StorageError, WriteTables};
+use crate::storage::{CommitDurability, Storage, StorageError, TransactionTables};
 use raft::eraftpb::{HardState, SnapshotMetadata};
 use std::io::{Read, Seek};
 
@@ -75,9 +75,9 @@ impl Storage {
     /// Returns the error of `change`, or [`StorageError::Failed`] on a disk error.
     pub(crate) fn write_deferred(
         &self,
-        change: impl FnOnce(&mut WriteTables<'_>) -> Result<(), StorageError>,
+        change: impl FnOnce(&mut TransactionTables<'_>) -> Result<(), StorageError>,
     ) -> Result<(), StorageError> {
-        let transaction = self.begin(Durability::Deferred)?;
+        let transaction = self.begin(CommitDurability::Deferred)?;
         change(&mut transaction.tables())?;
         transaction.commit().map(drop)
     }
@@ -97,7 +97,7 @@ impl Storage {
             commit: meta.applied_index,
             ..HardState::default()
         };
-        let transaction = self.begin(Durability::Synced)?;
+        let transaction = self.begin(CommitDurability::Synced)?;
         transaction.tables().swap_in_staged(&snapshot)?;
         transaction.tables().put_hard_state(&hard_state)?;
         transaction.commit().map(drop)

@@ -11,13 +11,13 @@ use crate::storage::load::{blobs_in, load_image};
 use crate::storage::panic_guard::PanicGuard;
 use crate::storage::record::conf_state;
 use crate::storage::row_checksum::{
-    CHECKSUM_BYTES, ChecksummedTable, RowKey, append_checksum, copy, verify_checksum,
+    CHECKSUM_BYTES, ChecksummedTable, PrintableTableKey, append_checksum, copy, verify_checksum,
 };
 use crate::storage::tables::{
     KV, KV_STAGED, LEASES, LOG, MEMBERS, META, ROLES, STATE_KEY, TOKENS, USERS, V2,
 };
 use crate::storage::version::encode_version;
-use crate::storage::{Durability, Storage, StorageError, WriteTables, record};
+use crate::storage::{CommitDurability, Storage, StorageError, TransactionTables, record};
 use raft::eraftpb::SnapshotMetadata;
 use redb::{
     ReadTransaction, ReadableDatabase as _, TableDefinition, TableHandle as _, WriteTransaction,
@@ -41,7 +41,7 @@ impl Storage {
             Ok(tables.any(|table| table.name() == STATE_STAGED.name()))
         })?;
         if left_over {
-            let transaction = self.begin(Durability::Synced)?;
+            let transaction = self.begin(CommitDurability::Synced)?;
             transaction.tables().clear_staging()?;
             transaction.commit()?;
         }
@@ -64,7 +64,7 @@ pub(in crate::storage) fn copy_staged(
     copy(from, to, KV_STAGED, KV)
 }
 
-impl WriteTables<'_> {
+impl TransactionTables<'_> {
     /// Prepares the temporary tables for an incoming snapshot, and discards any earlier snapshot that was not
     /// installed.
     ///
@@ -176,7 +176,7 @@ impl WriteTables<'_> {
     }
 
     /// Releases every blob that a row of `table` refers to. Call this before deleting the table.
-    fn release_table_blobs<K: RowKey>(
+    fn release_table_blobs<K: PrintableTableKey>(
         &self,
         table: ChecksummedTable<K>,
         checksum_table: ChecksummedTable<K>,
@@ -214,11 +214,11 @@ impl WriteTables<'_> {
     }
 
     /// Replaces the store's replicated state with a received snapshot, whose rows are staged in temporary tables.
-    /// Unlike [`WriteTables::install`], it does not read the whole new state back. It returns only the state machine's
+    /// Unlike [`TransactionTables::install`], it does not read the whole new state back. It returns only the state machine's
     /// new metadata.
     ///
     /// # Errors
-    /// Fails in the same cases as [`WriteTables::install`].
+    /// Fails in the same cases as [`TransactionTables::install`].
     pub(in crate::storage) fn swap_in_staged(
         &mut self,
         snapshot: &SnapshotMetadata,
@@ -267,7 +267,7 @@ impl WriteTables<'_> {
         })
     }
 
-    fn replace<K: RowKey>(
+    fn replace<K: PrintableTableKey>(
         &self,
         table: ChecksummedTable<K>,
         staged: ChecksummedTable<K>,

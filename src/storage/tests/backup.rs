@@ -76,7 +76,7 @@ fn history() -> Vec<Op> {
 }
 
 #[test]
-fn backup_restore_recovers_everything_except_tokens_members_and_v2_data() {
+fn restored_backup_contains_all_state_except_tokens_and_members_and_v2_data() {
     let (storage, image) = new_store();
     let before = apply(&storage, image, history()).image();
     let mut backup = BackupStream::new(storage.snapshot().unwrap()).unwrap();
@@ -192,7 +192,7 @@ fn database(versions: &[(i64, Option<bool>)], compaction: i64, format: u32) -> V
 }
 
 #[test]
-fn restore_skips_versions_that_etcd_has_compacted() {
+fn restore_skips_key_versions_that_etcd_has_compacted() {
     let (put, deletion, bump) = (Some(true), Some(false), None);
     // Columns: the versions, the scheduled compaction, the revisions that are kept, and the resulting compacted and
     // latest revision.
@@ -225,7 +225,7 @@ fn restore_skips_versions_that_etcd_has_compacted() {
 }
 
 #[test]
-fn backup_with_revision_gap_or_newer_format_is_rejected() {
+fn backup_is_rejected_if_it_skips_a_revision_or_has_a_newer_format() {
     let put = Some(true);
     for (versions, format, reason) in [
         (

@@ -1,10 +1,10 @@
 //! Tests of the blob file: large values and log entries are stored once, and their space is reused.
 
-use super::journal::MemberFiles;
+use super::journal::InMemoryMemberFiles;
 use super::{append, entries};
 use crate::state::{KvRecord, KvRevision, StateMeta, StoreWrite, ValueSource as _};
 use crate::storage::blobs::{BLOB_BYTES_MIN, BY_REFERENCE_BYTES_MIN};
-use crate::storage::{Durability, SnapshotCursor as SnapshotPlace, Storage, StorageError};
+use crate::storage::{CommitDurability, SnapshotCursor as SnapshotPlace, Storage, StorageError};
 use bytes::Bytes;
 use raft::eraftpb::{Entry, HardState};
 use redb::StorageBackend as _;
@@ -62,19 +62,23 @@ pub(super) fn apply(storage: &Storage, writes: &[StoreWrite], index: u64) {
 }
 
 pub(super) fn sync(storage: &Storage) {
-    storage.begin(Durability::Synced).unwrap().commit().unwrap();
+    storage
+        .begin(CommitDurability::Synced)
+        .unwrap()
+        .commit()
+        .unwrap();
 }
 
-fn used(files: &MemberFiles) -> usize {
+fn used(files: &InMemoryMemberFiles) -> usize {
     let mut bytes = vec![0; usize::try_from(files.blobs.len().unwrap()).unwrap()];
     files.blobs.read(0, &mut bytes).unwrap();
     bytes.iter().filter(|byte| **byte != 0).count()
 }
 
 #[test]
-fn log_entry_and_its_value_share_one_blob_even_across_transactions() {
+fn applied_value_reuses_the_blob_of_its_log_entry() {
     for stored_between in [false, true] {
-        let files = MemberFiles::default();
+        let files = InMemoryMemberFiles::default();
         let (storage, _) = files.open();
         let (entry, write) = put(1, 7);
         append(&storage, std::slice::from_ref(&entry), 0, 0);
@@ -93,8 +97,8 @@ fn log_entry_and_its_value_share_one_blob_even_across_transactions() {
 }
 
 #[test]
-fn blob_space_is_reused_only_after_its_readers_are_gone() {
-    let files = MemberFiles::default();
+fn space_of_a_removed_blob_is_not_reused_while_a_reader_needs_it() {
+    let files = InMemoryMemberFiles::default();
     let (storage, _) = files.open();
     let mut early = None;
     for index in 1..=200 {
@@ -110,7 +114,7 @@ fn blob_space_is_reused_only_after_its_readers_are_gone() {
             early = Some((storage.reader().unwrap(), storage.snapshot().unwrap()));
         }
         if index > 5 {
-            let transaction = storage.begin(Durability::Synced).unwrap();
+            let transaction = storage.begin(CommitDurability::Synced).unwrap();
             let removed = index - 5..index - 4;
             transaction.tables().truncate(removed, 1).unwrap();
             transaction.commit().unwrap();
@@ -127,7 +131,7 @@ fn blob_space_is_reused_only_after_its_readers_are_gone() {
         append(&storage, &[entry], index - 1, index - 1);
         let removed = StoreWrite::KvGone(at(i64::try_from(index).unwrap()));
         apply(&storage, &[write, removed], index);
-        let transaction = storage.begin(Durability::Synced).unwrap();
+        let transaction = storage.begin(CommitDurability::Synced).unwrap();
         let removed = index - 5..index - 4;
         transaction.tables().truncate(removed, 1).unwrap();
         transaction.commit().unwrap();
@@ -139,11 +143,11 @@ fn blob_space_is_reused_only_after_its_readers_are_gone() {
 }
 
 #[test]
-fn dropped_transaction_frees_its_blobs() {
-    let files = MemberFiles::default();
+fn rolled_back_transaction_frees_the_blobs_that_it_wrote() {
+    let files = InMemoryMemberFiles::default();
     let (storage, _) = files.open();
     for _ in 0..500 {
-        let transaction = storage.begin(Durability::Synced).unwrap();
+        let transaction = storage.begin(CommitDurability::Synced).unwrap();
         let (entry, _) = put(1, 9);
         transaction.tables().append(&[entry], 0).unwrap();
         drop(transaction);
@@ -158,8 +162,8 @@ fn dropped_transaction_frees_its_blobs() {
 }
 
 #[test]
-fn corrupt_blob_fails_the_read_and_missing_blob_file_fails_startup() {
-    let files = MemberFiles::default();
+fn corrupt_blob_and_missing_blob_file_are_both_detected() {
+    let files = InMemoryMemberFiles::default();
     let (storage, _) = files.open();
     let (entry, write) = put(1, 7);
     append(&storage, &[entry], 0, 0);
@@ -172,14 +176,14 @@ fn corrupt_blob_fails_the_read_and_missing_blob_file_fails_startup() {
     assert!(error.to_string().contains("checksum"), "{error}");
     drop(storage);
     let mut files = files.crashed();
-    files.blobs = super::journal::CrashableFile::default();
+    files.blobs = super::journal::PowerCutTestFile::default();
     let rejected = files.try_open().map(drop).unwrap_err().to_string();
     assert!(rejected.contains("the file of large values"), "{rejected}");
 }
 
 #[test]
 fn overwritten_log_entries_free_their_blobs() {
-    let files = MemberFiles::default();
+    let files = InMemoryMemberFiles::default();
     let (storage, _) = files.open();
     append(&storage, &entries(1..=50, 1), 0, 0);
     let before = files.blobs.len().unwrap();
@@ -193,7 +197,7 @@ fn overwritten_log_entries_free_their_blobs() {
 
 #[test]
 fn defragmentation_shrinks_the_blob_file() {
-    let files = MemberFiles::default();
+    let files = InMemoryMemberFiles::default();
     let (storage, _) = files.open();
     for index in 1..=100 {
         let (entry, write) = put(index, 1 + u8::try_from(index).unwrap());
@@ -207,11 +211,11 @@ fn defragmentation_shrinks_the_blob_file() {
         .map(|index| StoreWrite::KvGone(at(main(index))))
         .collect();
     apply(&storage, &removed, 100);
-    let transaction = storage.begin(Durability::Synced).unwrap();
+    let transaction = storage.begin(CommitDurability::Synced).unwrap();
     transaction.tables().truncate(1..99, 1).unwrap();
     transaction.commit().unwrap();
     let before = files.blobs.len().unwrap();
-    let new = super::journal::CrashableFile::default();
+    let new = super::journal::PowerCutTestFile::default();
     let defragmented = storage.defragment_into(new.clone()).unwrap();
     storage.switch_to(defragmented);
     storage.truncate_blob_file().unwrap();
@@ -236,8 +240,8 @@ fn defragmentation_shrinks_the_blob_file() {
 /// log entry. In this test, defragmentation moves that blob before the entry is applied, so the value must point to the
 /// blob's new location.
 #[test]
-fn log_entry_applied_after_defragmentation_keeps_its_value() {
-    let files = MemberFiles::default();
+fn large_value_stays_intact_when_defragmentation_moves_its_unapplied_log_entry() {
+    let files = InMemoryMemberFiles::default();
     let (storage, _) = files.open();
     let mut writes = Vec::new();
     for index in 1..=20 {
@@ -249,10 +253,10 @@ fn log_entry_applied_after_defragmentation_keeps_its_value() {
     apply(&storage, &writes, 19);
     let removed: Vec<_> = (2..=20).map(|main| StoreWrite::KvGone(at(main))).collect();
     apply(&storage, &removed, 19);
-    let transaction = storage.begin(Durability::Synced).unwrap();
+    let transaction = storage.begin(CommitDurability::Synced).unwrap();
     transaction.tables().truncate(1..20, 1).unwrap();
     transaction.commit().unwrap();
-    let new = super::journal::CrashableFile::default();
+    let new = super::journal::PowerCutTestFile::default();
     let defragmented = storage.defragment_into(new.clone()).unwrap();
     storage.switch_to(defragmented);
     storage.truncate_blob_file().unwrap();
@@ -268,11 +272,11 @@ fn log_entry_applied_after_defragmentation_keeps_its_value() {
 }
 
 #[test]
-fn blobs_of_log_entries_overwritten_during_journal_replay_are_freed_once() {
-    let files = MemberFiles::default();
+fn journal_replay_does_not_double_free_blobs_of_overwritten_log_entries() {
+    let files = InMemoryMemberFiles::default();
     let (storage, _) = files.open();
     append(&storage, &entries(1..=6, 1), 0, 0);
-    let transaction = storage.begin(Durability::Journaled).unwrap();
+    let transaction = storage.begin(CommitDurability::Journaled).unwrap();
     transaction.tables().append(&entries(3..=4, 2), 6).unwrap();
     let hard_state = HardState::default();
     transaction.tables().put_hard_state(&hard_state).unwrap();
@@ -287,8 +291,8 @@ fn blobs_of_log_entries_overwritten_during_journal_replay_are_freed_once() {
 }
 
 #[test]
-fn journal_holds_blob_references_instead_of_data_for_large_batches() {
-    let files = MemberFiles::default();
+fn journal_stores_large_entry_batches_as_references_into_the_blob_file() {
+    let files = InMemoryMemberFiles::default();
     let (storage, _) = files.open();
     let count = (BY_REFERENCE_BYTES_MIN / LARGE + 1) as u64;
     let (entries, writes): (Vec<_>, Vec<_>) = (1..=count).map(|index| put(index, 7)).unzip();

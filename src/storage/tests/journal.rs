@@ -1,19 +1,19 @@
 //! Tests of the write-ahead log (journal): replay recovers what the store loses in a crash.
 
 use super::{IDENTITY, SharedMemoryBackend, append, entries};
-use crate::storage::{Durability, LoadedStore, Storage, StorageError};
+use crate::storage::{CommitDurability, LoadedStore, Storage, StorageError};
 use raft::eraftpb::{Entry, HardState};
 use redb::StorageBackend as _;
 
 /// The three files of one member, held in memory: the store, the journal and the blob file.
 #[derive(Clone, Debug, Default)]
-pub(super) struct MemberFiles {
-    pub(super) store: CrashableFile,
-    pub(super) journal: CrashableFile,
-    pub(super) blobs: CrashableFile,
+pub(super) struct InMemoryMemberFiles {
+    pub(super) store: PowerCutTestFile,
+    pub(super) journal: PowerCutTestFile,
+    pub(super) blobs: PowerCutTestFile,
 }
 
-impl MemberFiles {
+impl InMemoryMemberFiles {
     pub(super) fn open(&self) -> (Storage, LoadedStore) {
         self.try_open().unwrap()
     }
@@ -24,8 +24,8 @@ impl MemberFiles {
     }
 
     /// Simulates a power cut. Returns a copy of the member's files that contains only the data that has been synced.
-    pub(super) fn crashed(&self) -> MemberFiles {
-        MemberFiles {
+    pub(super) fn crashed(&self) -> InMemoryMemberFiles {
+        InMemoryMemberFiles {
             store: self.store.crashed(),
             journal: self.journal.crashed(),
             blobs: self.blobs.crashed(),
@@ -35,12 +35,12 @@ impl MemberFiles {
 
 /// An in-memory file for tests that simulate a power cut. The power cut discards all data that has not been synced.
 #[derive(Clone, Debug, Default)]
-pub(super) struct CrashableFile {
+pub(super) struct PowerCutTestFile {
     visible: SharedMemoryBackend,
     synced: std::sync::Arc<std::sync::Mutex<Vec<u8>>>,
 }
 
-impl CrashableFile {
+impl PowerCutTestFile {
     fn bytes(&self) -> Vec<u8> {
         let mut bytes = vec![0; usize::try_from(self.visible.len().unwrap()).unwrap()];
         self.visible.read(0, &mut bytes).unwrap();
@@ -48,19 +48,19 @@ impl CrashableFile {
     }
 
     /// Simulates a power cut. Returns a copy of this file that contains only the data that has been synced.
-    fn crashed(&self) -> CrashableFile {
+    fn crashed(&self) -> PowerCutTestFile {
         let synced = self.synced.lock().unwrap().clone();
         let view = SharedMemoryBackend::default();
         view.set_len(synced.len() as u64).unwrap();
         view.write(0, &synced).unwrap();
-        CrashableFile {
+        PowerCutTestFile {
             visible: view,
             synced: std::sync::Arc::new(std::sync::Mutex::new(synced)),
         }
     }
 }
 
-impl redb::StorageBackend for CrashableFile {
+impl redb::StorageBackend for PowerCutTestFile {
     fn len(&self) -> std::io::Result<u64> {
         self.visible.len()
     }
@@ -93,11 +93,11 @@ pub(super) fn journaled(storage: &Storage, new: &[Entry], term: u64) -> u64 {
 
 #[test]
 fn journaled_entries_are_replayed_in_order_after_a_crash() {
-    let files = MemberFiles::default();
+    let files = InMemoryMemberFiles::default();
     let (storage, _) = files.open();
     journaled(&storage, &entries(1..=6, 1), 1);
     // Overwrite the tail of the journaled entries, in a transaction that does not sync the store either.
-    let transaction = storage.begin(Durability::Journaled).unwrap();
+    let transaction = storage.begin(CommitDurability::Journaled).unwrap();
     transaction.tables().append(&entries(5..=5, 2), 6).unwrap();
     let hard_state = HardState {
         term: 2,
@@ -122,11 +122,11 @@ fn journaled_entries_are_replayed_in_order_after_a_crash() {
 }
 
 #[test]
-fn cleanly_closed_store_replays_entries_that_are_only_in_the_journal() {
-    let files = MemberFiles::default();
+fn entries_only_in_the_journal_are_replayed_after_a_clean_shutdown() {
+    let files = InMemoryMemberFiles::default();
     let (storage, _) = files.open();
     append(&storage, &entries(1..=2, 1), 0, 0);
-    let transaction = storage.begin(Durability::Journaled).unwrap();
+    let transaction = storage.begin(CommitDurability::Journaled).unwrap();
     transaction.tables().append(&entries(3..=3, 1), 2).unwrap();
     let hard_state = HardState::default();
     transaction.tables().put_hard_state(&hard_state).unwrap();
@@ -137,8 +137,8 @@ fn cleanly_closed_store_replays_entries_that_are_only_in_the_journal() {
 }
 
 #[test]
-fn journal_replay_stops_at_a_torn_record_or_one_from_before_the_last_sync() {
-    let files = MemberFiles::default();
+fn journal_replay_stops_at_the_first_damaged_or_outdated_record() {
+    let files = InMemoryMemberFiles::default();
     let (storage, _) = files.open();
     for index in 1..=4 {
         journaled(&storage, &entries(index..=index, 1), 1);
@@ -160,8 +160,8 @@ fn journal_replay_stops_at_a_torn_record_or_one_from_before_the_last_sync() {
 }
 
 #[test]
-fn journal_append_is_skipped_if_entries_would_overflow_the_write_buffer() {
-    let (storage, _) = MemberFiles::default().open();
+fn journal_append_is_declined_when_entries_do_not_fit_in_write_buffer() {
+    let (storage, _) = InMemoryMemberFiles::default().open();
     let many = entries(1..=513, 1);
     assert_eq!(
         storage.journal(&many, &HardState::default()).unwrap(),
@@ -180,8 +180,8 @@ fn journal_append_is_skipped_if_entries_would_overflow_the_write_buffer() {
 }
 
 #[test]
-fn transaction_made_at_startup_does_not_hide_a_lost_journal_record() {
-    let files = MemberFiles::default();
+fn recovered_transaction_number_excludes_the_transaction_made_at_startup() {
+    let files = InMemoryMemberFiles::default();
     let (storage, _) = files.open();
     let newest = journaled(&storage, &entries(1..=1, 1), 1);
     let corrupt = files.crashed();
@@ -196,7 +196,7 @@ fn transaction_made_at_startup_does_not_hide_a_lost_journal_record() {
 
 #[test]
 fn damaged_journal_record_followed_by_valid_ones_is_reported_as_corrupt() {
-    let files = MemberFiles::default();
+    let files = InMemoryMemberFiles::default();
     let (storage, _) = files.open();
     for index in 1..=4 {
         journaled(&storage, &entries(index..=index, 1), 1);

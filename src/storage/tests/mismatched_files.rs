@@ -2,15 +2,15 @@
 
 use super::blobs::{append_put, apply, sync};
 use super::entries;
-use super::journal::{CrashableFile, MemberFiles, journaled};
-use crate::storage::{Durability, StorageError};
+use super::journal::{InMemoryMemberFiles, PowerCutTestFile, journaled};
+use crate::storage::{CommitDurability, StorageError};
 use raft::eraftpb::HardState;
 use redb::StorageBackend as _;
 
 /// Starts and stops a member's store three times, and returns a copy of the member's files after each stop, oldest
 /// first. Each run writes two more entries to the write-ahead log (journal).
-fn copies() -> [MemberFiles; 3] {
-    let mut files = MemberFiles::default();
+fn copies() -> [InMemoryMemberFiles; 3] {
+    let mut files = InMemoryMemberFiles::default();
     [1, 3, 5].map(|first| {
         let (storage, loaded) = files.open();
         assert_eq!(loaded.last_index, first - 1);
@@ -21,7 +21,7 @@ fn copies() -> [MemberFiles; 3] {
     })
 }
 
-fn open_error(files: &MemberFiles) -> String {
+fn open_error(files: &InMemoryMemberFiles) -> String {
     files.try_open().map(drop).unwrap_err().to_string()
 }
 
@@ -37,11 +37,11 @@ fn journal_older_or_newer_than_the_store_is_rejected() {
         (&second, &third.journal, "is newer than"),
         (
             &second,
-            &CrashableFile::default(),
+            &PowerCutTestFile::default(),
             "is missing or empty, and is needed by",
         ),
     ] {
-        let mixed = MemberFiles {
+        let mixed = InMemoryMemberFiles {
             journal: journal.clone(),
             ..store.crashed()
         };
@@ -58,15 +58,15 @@ fn journal_older_or_newer_than_the_store_is_rejected() {
 }
 
 #[test]
-fn outdated_copy_of_journal_is_detected_even_if_it_has_no_records() {
-    let mut files = MemberFiles::default();
+fn outdated_journal_file_is_detected_even_when_it_has_no_records() {
+    let mut files = InMemoryMemberFiles::default();
     let mut copies = Vec::new();
     for _ in 0..3 {
         drop(files.open());
         files = files.crashed();
         copies.push(files.crashed());
     }
-    let older = MemberFiles {
+    let older = InMemoryMemberFiles {
         journal: copies[0].journal.clone(),
         ..copies[2].crashed()
     };
@@ -76,7 +76,7 @@ fn outdated_copy_of_journal_is_detected_even_if_it_has_no_records() {
 
 #[test]
 fn journal_older_than_a_cleanly_closed_store_is_rejected() {
-    let files = MemberFiles::default();
+    let files = InMemoryMemberFiles::default();
     let (storage, _) = files.open();
     journaled(&storage, &entries(1..=1, 1), 1);
     let early = files.crashed();
@@ -84,7 +84,7 @@ fn journal_older_than_a_cleanly_closed_store_is_rejected() {
     storage.flush_write_buffer().unwrap();
     journaled(&storage, &entries(3..=3, 1), 1);
     drop(storage);
-    let mixed = MemberFiles {
+    let mixed = InMemoryMemberFiles {
         journal: early.journal,
         ..files.crashed()
     };
@@ -94,7 +94,7 @@ fn journal_older_than_a_cleanly_closed_store_is_rejected() {
 
 #[test]
 fn blob_file_older_than_the_store_is_rejected() {
-    let mut files = MemberFiles::default();
+    let mut files = InMemoryMemberFiles::default();
     let mut copies = Vec::new();
     for index in 1..=3 {
         let (storage, _) = files.open();
@@ -106,7 +106,7 @@ fn blob_file_older_than_the_store_is_rejected() {
         copies.push(files.crashed());
     }
     for early in &copies[..2] {
-        let mixed = MemberFiles {
+        let mixed = InMemoryMemberFiles {
             blobs: early.blobs.clone(),
             ..files.crashed()
         };
@@ -122,10 +122,10 @@ fn blob_file_older_than_the_store_is_rejected() {
 /// that is long enough to reach the marker's offset, and then damages the record as a torn write would. The marker must
 /// have been moved out of the way, because startup needs it to accept the journal.
 #[test]
-fn journal_is_still_accepted_after_its_long_first_record_is_torn() {
-    let files = MemberFiles::default();
+fn store_opens_after_a_torn_write_of_a_long_first_journal_record() {
+    let files = InMemoryMemberFiles::default();
     let (storage, _) = files.open();
-    let transaction = storage.begin(Durability::Journaled).unwrap();
+    let transaction = storage.begin(CommitDurability::Journaled).unwrap();
     let many = entries(1..=6_000, 1);
     transaction.tables().append(&many, 0).unwrap();
     let hard_state = HardState::default();

@@ -10,7 +10,7 @@ mod power_cuts;
 
 use super::tables::FORMAT;
 use super::tables::FORMAT_KEY;
-use super::{Durability, LoadedStore, Storage, StorageError, StoreIdentity};
+use super::{CommitDurability, ExpectedStoreIdentity, LoadedStore, Storage, StorageError};
 use crate::platform::Disk;
 use crate::state::{
     Authenticate, Caller, Command, KvRecord, KvRevision, MemberRecord, Op, PasswordHash,
@@ -24,7 +24,7 @@ use std::io::{Seek as _, SeekFrom, Write as _};
 use std::path::PathBuf;
 use tempfile::TempDir;
 
-const IDENTITY: StoreIdentity<'_> = StoreIdentity {
+const IDENTITY: ExpectedStoreIdentity<'_> = ExpectedStoreIdentity {
     version: Version::OLDEST,
     cluster_id: 7,
     member_id: 1,
@@ -50,7 +50,10 @@ impl TempStore {
         self.0.path().join("store")
     }
 
-    fn open_as(&self, identity: StoreIdentity<'_>) -> Result<(Storage, LoadedStore), StorageError> {
+    fn open_as(
+        &self,
+        identity: ExpectedStoreIdentity<'_>,
+    ) -> Result<(Storage, LoadedStore), StorageError> {
         let disk = Disk::file(self.file());
         let opened = Storage::open(
             disk.backend().unwrap(),
@@ -79,7 +82,7 @@ fn entries(indexes: std::ops::RangeInclusive<u64>, term: u64) -> Vec<Entry> {
 }
 
 fn append(storage: &Storage, new: &[Entry], last_index: u64, commit: u64) {
-    let transaction = storage.begin(Durability::Synced).unwrap();
+    let transaction = storage.begin(CommitDurability::Synced).unwrap();
     let mut tables = transaction.tables();
     tables.append(new, last_index).unwrap();
     tables
@@ -111,7 +114,7 @@ fn new_store_is_empty_except_for_the_initial_cluster_members() {
 fn store_of_another_cluster_is_rejected() {
     let dir = TempStore::new();
     dir.open();
-    let rejected = dir.open_as(StoreIdentity {
+    let rejected = dir.open_as(ExpectedStoreIdentity {
         cluster_id: 8,
         ..IDENTITY
     });
@@ -128,7 +131,7 @@ fn store_of_another_cluster_is_rejected() {
 fn store_of_another_member_is_rejected() {
     let dir = TempStore::new();
     dir.open();
-    let rejected = dir.open_as(StoreIdentity {
+    let rejected = dir.open_as(ExpectedStoreIdentity {
         member_id: 2,
         ..IDENTITY
     });
@@ -142,7 +145,7 @@ fn store_of_another_member_is_rejected() {
 }
 
 #[test]
-fn store_is_recognised_by_member_name_or_url_after_cluster_grows() {
+fn member_may_reopen_its_store_if_its_name_or_peer_url_is_unchanged() {
     let member = |name: &str, url: &str| MemberRecord {
         name: name.to_owned(),
         peer_urls: vec![url.to_owned()],
@@ -150,7 +153,7 @@ fn store_is_recognised_by_member_name_or_url_after_cluster_grows() {
     };
     let dir = TempStore::new();
     let first = [(1, member("m1", "http://a:2380"))];
-    let opened = dir.open_as(StoreIdentity {
+    let opened = dir.open_as(ExpectedStoreIdentity {
         members: &first,
         ..IDENTITY
     });
@@ -162,7 +165,7 @@ fn store_is_recognised_by_member_name_or_url_after_cluster_grows() {
         ("m2", "http://b:2380", false),
     ] {
         let now = [(5, member(name, url)), (6, member("new", "http://c:2380"))];
-        let opened = dir.open_as(StoreIdentity {
+        let opened = dir.open_as(ExpectedStoreIdentity {
             cluster_id: 8,
             member_id: 5,
             members: &now,
@@ -173,17 +176,17 @@ fn store_is_recognised_by_member_name_or_url_after_cluster_grows() {
 }
 
 #[test]
-fn newer_store_format_is_reported_before_a_cluster_id_mismatch() {
+fn too_new_store_format_error_takes_priority_over_cluster_id_mismatch() {
     let dir = TempStore::new();
     let (storage, _) = dir.open();
-    let transaction = storage.begin(Durability::Synced).unwrap();
+    let transaction = storage.begin(CommitDurability::Synced).unwrap();
     transaction
         .tables()
         .put_meta_row(FORMAT_KEY, &(FORMAT + 1).to_be_bytes())
         .unwrap();
     transaction.commit().unwrap();
     drop(storage);
-    let rejected = dir.open_as(StoreIdentity {
+    let rejected = dir.open_as(ExpectedStoreIdentity {
         cluster_id: 8,
         ..IDENTITY
     });
@@ -197,7 +200,7 @@ fn newer_store_format_is_reported_before_a_cluster_id_mismatch() {
 }
 
 #[test]
-fn conflicting_log_tail_is_replaced() {
+fn appending_conflicting_log_entries_replaces_the_rest_of_the_log() {
     let dir = TempStore::new();
     let (storage, _) = dir.open();
     append(&storage, &entries(1..=6, 1), 0, 2);
@@ -216,7 +219,7 @@ fn conflicting_log_tail_is_replaced() {
 }
 
 #[test]
-fn reading_log_entries_respects_size_limit_but_returns_at_least_one() {
+fn log_read_respects_size_limit_but_returns_at_least_one_entry() {
     let dir = TempStore::new();
     let (storage, _) = dir.open();
     append(&storage, &entries(1..=6, 1), 0, 0);
@@ -234,7 +237,7 @@ fn reading_log_entries_respects_size_limit_but_returns_at_least_one() {
 fn dropped_transaction_is_rolled_back() {
     let dir = TempStore::new();
     let (storage, _) = dir.open();
-    let transaction = storage.begin(Durability::Synced).unwrap();
+    let transaction = storage.begin(CommitDurability::Synced).unwrap();
     transaction.tables().append(&entries(1..=3, 1), 0).unwrap();
     drop(transaction);
     assert!(storage.entries(1, 2, u64::MAX).is_err());
@@ -243,7 +246,7 @@ fn dropped_transaction_is_rolled_back() {
 }
 
 fn truncate(storage: &Storage, indices: std::ops::Range<u64>, term: u64) {
-    let transaction = storage.begin(Durability::Synced).unwrap();
+    let transaction = storage.begin(CommitDurability::Synced).unwrap();
     transaction.tables().truncate(indices, term).unwrap();
     transaction.commit().unwrap();
 }
@@ -254,7 +257,7 @@ fn apply_up_to(storage: &Storage, index: u64, term: u64) {
         applied_term: term,
         ..crate::state::StateMeta::default()
     };
-    let transaction = storage.begin(Durability::Synced).unwrap();
+    let transaction = storage.begin(CommitDurability::Synced).unwrap();
     transaction.tables().put_state(&meta).unwrap();
     transaction.commit().unwrap();
 }
@@ -278,7 +281,7 @@ fn term_of_last_truncated_log_entry_survives_reopening_the_store() {
 }
 
 #[test]
-fn store_whose_log_starts_after_the_applied_index_is_corrupt() {
+fn store_with_gap_between_applied_index_and_log_start_is_reported_corrupt() {
     let dir = TempStore::new();
     let (storage, _) = dir.open();
     append(&storage, &entries(1..=6, 1), 0, 6);
@@ -293,7 +296,7 @@ fn store_whose_log_starts_after_the_applied_index_is_corrupt() {
 }
 
 #[test]
-fn commit_index_beyond_the_log_is_corrupt() {
+fn store_with_commit_index_beyond_its_last_log_entry_is_reported_corrupt() {
     let dir = TempStore::new();
     let (storage, _) = dir.open();
     append(&storage, &entries(1..=3, 1), 0, 4);
@@ -477,7 +480,7 @@ fn opening_a_damaged_store_never_panics() {
 }
 
 #[test]
-fn interrupted_store_creation_starts_over() {
+fn store_whose_creation_was_interrupted_is_created_again() {
     let dir = TempStore::new();
     // Recreate the state between redb's two syncs: a header without the magic number, and no pages. The file gets its
     // final name only once the creation is complete.
@@ -490,7 +493,7 @@ fn interrupted_store_creation_starts_over() {
 }
 
 #[test]
-fn store_without_magic_number_is_rejected_not_recreated() {
+fn store_file_without_magic_number_is_rejected_instead_of_being_recreated() {
     let dir = TempStore::new();
     drop(dir.open());
     let mut file = std::fs::File::options()
@@ -559,7 +562,7 @@ impl redb::StorageBackend for SharedMemoryBackend {
 }
 
 #[test]
-fn row_corrupted_while_store_is_open_fails_the_read_and_is_reported() {
+fn read_of_a_row_corrupted_at_runtime_fails_and_reports_the_corruption() {
     let (memory, blobs) = (
         SharedMemoryBackend::default(),
         SharedMemoryBackend::default(),
@@ -591,7 +594,7 @@ fn row_corrupted_while_store_is_open_fails_the_read_and_is_reported() {
             .clone()
             .map(|other| StoreWrite::Kv(other, large.clone())),
     );
-    let transaction = storage.begin(Durability::Synced).unwrap();
+    let transaction = storage.begin(CommitDurability::Synced).unwrap();
     transaction.tables().put_writes(&writes).unwrap();
     transaction.commit().unwrap();
     let reader = storage.reader().unwrap();

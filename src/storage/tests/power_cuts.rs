@@ -3,7 +3,7 @@
 
 use super::{IDENTITY, entries};
 use crate::platform::{Disk, SimDisk};
-use crate::storage::{Durability, Storage, StorageError};
+use crate::storage::{CommitDurability, Storage, StorageError};
 use raft::eraftpb::{Entry, HardState};
 
 const SEEDS: u64 = 300;
@@ -12,7 +12,7 @@ const BOOTS: u64 = 12;
 /// State of the power cut test for one seed. It holds the random number generator, the index up to which log entries
 /// must survive, and a count of successful starts.
 #[derive(Default)]
-struct PowerCutRun {
+struct PowerCutTestState {
     rng_state: u64,
     /// Index of the last log entry that is known to be durable. It must survive a power cut.
     durable: u64,
@@ -20,7 +20,7 @@ struct PowerCutRun {
     opened: u64,
 }
 
-impl PowerCutRun {
+impl PowerCutTestState {
     fn below(&mut self, limit: u64) -> u64 {
         self.rng_state = xxhash_rust::xxh3::xxh3_64(&self.rng_state.to_be_bytes());
         self.rng_state % limit
@@ -57,8 +57,8 @@ impl PowerCutRun {
             let new = self.entries(last);
             let hard_state = HardState::default();
             let durability = match self.below(4) {
-                0 => Durability::Synced,
-                _ => Durability::Journaled,
+                0 => CommitDurability::Synced,
+                _ => CommitDurability::Journaled,
             };
             let journaled = match self.below(2) {
                 0 => None,
@@ -81,9 +81,9 @@ impl PowerCutRun {
 async fn one_run(seed: u64) -> (u64, u64) {
     let sim_disk = SimDisk::new(seed);
     let disk = Disk::simulated(sim_disk.clone());
-    let mut run = PowerCutRun {
+    let mut run = PowerCutTestState {
         rng_state: seed,
-        ..PowerCutRun::default()
+        ..PowerCutTestState::default()
     };
     for boot in 0..BOOTS {
         let fuse = run.below(250);

@@ -5,9 +5,9 @@ use crate::pb::gatehousepb as pb;
 use crate::state::{StateMeta, StoreWrite};
 use crate::storage::blobs::{BlobRef, should_journal_by_reference};
 use crate::storage::entry::entry_row;
-use crate::storage::reader::KvTableView;
+use crate::storage::reader::KvTableSnapshot;
 use crate::storage::transaction::encode_raft;
-use crate::storage::{Durability, KvValueReader, Storage, StorageError, record};
+use crate::storage::{CommitDurability, KvValueReader, Storage, StorageError, record};
 use bytes::Bytes;
 use raft::eraftpb::{Entry, HardState};
 use std::sync::Arc;
@@ -18,7 +18,7 @@ impl Storage {
     /// are also kept in the in-memory write buffer until the next transaction stores them. [`Storage::entries`] does
     /// not return the entries before then.
     ///
-    /// As after a [`Durability::Journaled`] transaction, the caller must await `Disk::barrier` before it treats the
+    /// As after a [`CommitDurability::Journaled`] transaction, the caller must await `Disk::barrier` before it treats the
     /// data as durable. On the simulated disk, a sync completes only during that call.
     ///
     /// Returns the transaction number that was assigned to the new journal record. If the journal or the write buffer
@@ -111,7 +111,7 @@ impl Storage {
     /// # Errors
     /// Returns [`StorageError::Failed`] on a disk error.
     pub(crate) fn flush_write_buffer(&self) -> Result<(), StorageError> {
-        self.begin(Durability::Deferred)?.commit().map(drop)
+        self.begin(CommitDurability::Deferred)?.commit().map(drop)
     }
 
     /// Implements a planted bug, which is a deliberate bug that the simulator can switch on. It syncs the current
@@ -125,7 +125,7 @@ impl Storage {
             meta.kv_revision = first - 1;
         }
         drop(buffer);
-        let number = self.begin(Durability::Synced)?.commit()?;
+        let number = self.begin(CommitDurability::Synced)?.commit()?;
         self.buffer_writes(&writes);
         self.shared.write_buffer().state = state;
         Ok(number)
@@ -141,7 +141,7 @@ impl Storage {
         let stored = match &buffer.table_view {
             Some(stored) => Arc::clone(stored),
             None => {
-                let open = || KvTableView::open(self.store_file(), self.shared.blobs.reader());
+                let open = || KvTableSnapshot::open(self.store_file(), self.shared.blobs.reader());
                 let stored = Arc::new(self.health.guard(open)?);
                 buffer.table_view = Some(Arc::clone(&stored));
                 stored

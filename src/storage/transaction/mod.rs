@@ -8,14 +8,14 @@ use super::bulk_insert::put_in_order;
 use super::entry::entry_row;
 use super::journal::{Journal, WriteBuffer};
 use super::panic_guard::{PanicGuard, StoreHealth};
-use super::row_checksum::{ChecksummedTable, RowKey, append_checksum, verify_checksum};
+use super::row_checksum::{ChecksummedTable, PrintableTableKey, append_checksum, verify_checksum};
 use super::tables::{
     BLOBS_KEY, CLUSTER_KEY, COMMIT_KEY, FIRST_INDEX_KEY, FORMAT, FORMAT_KEY, GENERATION_KEY,
     HARD_STATE_KEY, JOURNALED_KEY, KV, LEASES, LOG, MEMBER_KEY, MEMBERS, META, ROLES, STATE_KEY,
     STORE_ID_KEY, TOKENS, USERS, V2, VERSION_KEY,
 };
 use super::version::{encode_version, size_of_version};
-use super::{StorageError, StoreIdentity, record};
+use super::{ExpectedStoreIdentity, StorageError, record};
 use crate::pb::gatehousepb as pb;
 use crate::planted::{Bug, planted};
 use crate::state::{StateMeta, StoreWrite, Version};
@@ -28,7 +28,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// Selects which files a store transaction syncs when it commits, and therefore when its changes become durable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Durability {
+pub(crate) enum CommitDurability {
     /// The commit syncs the store's file, which makes all its changes durable.
     ///
     /// On a real disk, the sync is complete when the commit returns. On the simulated disk, the sync completes only
@@ -49,7 +49,7 @@ pub(crate) enum Durability {
 /// An open write transaction of the store. Dropping it rolls it back.
 pub(crate) struct StoreTransaction {
     inner: PanicGuard<WriteTransaction>,
-    durability: Durability,
+    durability: CommitDurability,
     /// The journal record being built, used only with `Durability::Journaled`.
     record: RefCell<pb::JournalRecord>,
     /// Total size in bytes of all key versions, including the changes of this transaction.
@@ -58,13 +58,13 @@ pub(crate) struct StoreTransaction {
     blobs: RefCell<BlobChangeSet>,
     /// The applied index that this transaction stores, if any.
     applied: Cell<Option<u64>>,
-    shared: SharedWriteState,
+    shared: SharedTransactionState,
     health: StoreHealth,
 }
 
 /// State shared by all write transactions of a store.
 #[derive(Clone)]
-pub(super) struct SharedWriteState {
+pub(super) struct SharedTransactionState {
     /// Sequence number of the latest store transaction. It is not raft's commit index.
     pub(super) last_commit: Arc<AtomicU64>,
     /// Total size in bytes of all key versions.
@@ -78,7 +78,7 @@ pub(super) struct SharedWriteState {
     pub(super) blobs: BlobFile,
 }
 
-impl SharedWriteState {
+impl SharedTransactionState {
     /// Returns whether the store should be synced now. That is the case when the journal or the blob file has received
     /// much data since the last sync. Syncing then limits the work that the next startup has to redo.
     pub(super) fn is_sync_due(&self) -> bool {
@@ -100,19 +100,19 @@ impl SharedWriteState {
 impl StoreTransaction {
     pub(super) fn begin(
         database: &Database,
-        durability: Durability,
-        shared: SharedWriteState,
+        durability: CommitDurability,
+        shared: SharedTransactionState,
         health: StoreHealth,
     ) -> Result<StoreTransaction, StorageError> {
         let mut inner = PanicGuard::new(database.begin_write()?);
         let is_full = shared.is_sync_due();
         let durability = match durability {
-            Durability::Journaled if is_full => Durability::Synced,
+            CommitDurability::Journaled if is_full => CommitDurability::Synced,
             other => other,
         };
         inner.set_durability(match durability {
-            Durability::Synced => redb::Durability::Immediate,
-            Durability::Journaled | Durability::Deferred => redb::Durability::None,
+            CommitDurability::Synced => redb::Durability::Immediate,
+            CommitDurability::Journaled | CommitDurability::Deferred => redb::Durability::None,
         })?;
         // Subtract the buffered versions, because they are counted again when they are stored.
         let buffered_bytes = shared.write_buffer().kv_bytes;
@@ -134,7 +134,7 @@ impl StoreTransaction {
     /// Writes the log entries and state changes that are waiting in the in-memory write buffer to this transaction.
     fn store_write_buffer(&self) -> Result<(), StorageError> {
         // Skip the journal, because it already holds the buffered entries.
-        let mut tables = WriteTables {
+        let mut tables = TransactionTables {
             record: None,
             ..self.tables()
         };
@@ -142,10 +142,10 @@ impl StoreTransaction {
     }
 
     /// Returns a handle for writing to the tables. Drop the handle before calling [`StoreTransaction::commit`].
-    pub(crate) fn tables(&self) -> WriteTables<'_> {
-        WriteTables {
+    pub(crate) fn tables(&self) -> TransactionTables<'_> {
+        TransactionTables {
             transaction: &self.inner,
-            record: (self.durability == Durability::Journaled).then_some(&self.record),
+            record: (self.durability == CommitDurability::Journaled).then_some(&self.record),
             kv_bytes: &self.kv_bytes,
             blobs: &self.blobs,
             applied: &self.applied,
@@ -166,7 +166,7 @@ impl StoreTransaction {
         let number = self.shared.last_commit.load(Ordering::Relaxed) + 1;
         let mut tables = self.tables();
         tables.put_number(COMMIT_KEY, number)?;
-        if self.durability == Durability::Synced {
+        if self.durability == CommitDurability::Synced {
             tables.put_number(GENERATION_KEY, number)?;
             let witness = self.blobs.borrow_mut().new_witness();
             if let Some(witness) = witness {
@@ -174,8 +174,8 @@ impl StoreTransaction {
             }
         }
         let journaled = match self.durability {
-            Durability::Synced | Durability::Journaled => number,
-            Durability::Deferred => self.shared.journal().newest(),
+            CommitDurability::Synced | CommitDurability::Journaled => number,
+            CommitDurability::Deferred => self.shared.journal().newest(),
         };
         tables.put_number(JOURNALED_KEY, journaled)?;
         drop(tables);
@@ -190,24 +190,24 @@ impl StoreTransaction {
             health,
         } = self;
         let mut blobs = blobs.into_inner();
-        let is_synced = durability == Durability::Synced;
+        let is_synced = durability == CommitDurability::Synced;
         // Write the blobs first, so that neither the store nor the journal ever refers to missing data.
-        let written = blobs.write_out(durability != Durability::Deferred);
+        let written = blobs.write_out(durability != CommitDurability::Deferred);
         written.map_err(redb::Error::Io)?;
-        if durability == Durability::Journaled {
+        if durability == CommitDurability::Journaled {
             let mut record = record.into_inner();
             record.commit = number;
             let appended = shared.journal().append(&record);
             appended.map_err(redb::Error::Io)?;
         }
         if is_synced {
-            let marked = shared.journal().write_mark(number);
+            let marked = shared.journal().write_sync_marker(number);
             marked.map_err(redb::Error::Io)?;
         }
         health.guard(|| Ok(inner.into_inner().commit()?))?;
         blobs.committed(is_synced, applied.get());
         if is_synced {
-            shared.journal().begin_generation(number);
+            shared.journal().restart_after_store_sync(number);
         }
         *shared.write_buffer() = WriteBuffer::default();
         shared.last_commit.store(number, Ordering::Relaxed);
@@ -220,7 +220,7 @@ pub(super) type GuardedTable<'t, K> = PanicGuard<Table<'t, K, &'static [u8]>>;
 
 /// Handle through which an open write transaction modifies the store's tables. The handle keeps frequently used tables
 /// open, because opening a redb table costs a lookup each time.
-pub(crate) struct WriteTables<'t> {
+pub(crate) struct TransactionTables<'t> {
     pub(super) transaction: &'t WriteTransaction,
     record: Option<&'t RefCell<pb::JournalRecord>>,
     /// Total size in bytes of all key versions.
@@ -233,9 +233,12 @@ pub(crate) struct WriteTables<'t> {
     pub(super) kv: Option<GuardedTable<'t, (i64, i64)>>,
 }
 
-impl<'t> WriteTables<'t> {
+impl<'t> TransactionTables<'t> {
     /// Initialises a new store with its cluster id and member id, the cluster's initial members, and empty tables.
-    pub(super) fn create(&mut self, identity: &StoreIdentity<'_>) -> Result<(), StorageError> {
+    pub(super) fn create(
+        &mut self,
+        identity: &ExpectedStoreIdentity<'_>,
+    ) -> Result<(), StorageError> {
         self.put_format()?;
         self.put_number(CLUSTER_KEY, identity.cluster_id)?;
         self.put_number(MEMBER_KEY, identity.member_id)?;
@@ -422,7 +425,7 @@ impl<'t> WriteTables<'t> {
         })
     }
 
-    fn put_row<K: RowKey>(
+    fn put_row<K: PrintableTableKey>(
         &self,
         table: ChecksummedTable<K>,
         key: &K::SelfType<'_>,
@@ -482,7 +485,7 @@ pub(super) fn release_version(
 
 /// Returns the open table that is cached in `table`. If `table` is `None`, first opens the table `definition` in
 /// `transaction` and caches it.
-pub(super) fn get_or_open<'a, 't, K: RowKey>(
+pub(super) fn get_or_open<'a, 't, K: PrintableTableKey>(
     table: &'a mut Option<GuardedTable<'t, K>>,
     definition: ChecksummedTable<K>,
     transaction: &'t WriteTransaction,

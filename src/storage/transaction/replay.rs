@@ -3,7 +3,7 @@
 use crate::pb::gatehousepb as pb;
 use crate::storage::blobs::split;
 use crate::storage::tables::BLOBS_KEY;
-use crate::storage::{Durability, Storage, StorageError, WriteTables, load, record};
+use crate::storage::{CommitDurability, Storage, StorageError, TransactionTables, load, record};
 use bytes::Bytes;
 use raft::eraftpb::Entry;
 use std::sync::atomic::Ordering;
@@ -26,7 +26,7 @@ impl Storage {
         has_witness: bool,
     ) -> Result<(), StorageError> {
         let mut last_index = load::last_index(&self.store_file().database)?;
-        let transaction = self.begin(Durability::Synced)?;
+        let transaction = self.begin(CommitDurability::Synced)?;
         let mut tables = transaction.tables();
         // The store may have been written by an older server version.
         tables.put_format()?;
@@ -53,7 +53,7 @@ impl Storage {
     fn replay_one(
         &self,
         record: &pb::JournalRecord,
-        tables: &mut WriteTables<'_>,
+        tables: &mut TransactionTables<'_>,
         last_index: u64,
     ) -> Result<u64, StorageError> {
         tables.put_hard_state(&record::decode_hard_state(&record.hard_state)?)?;

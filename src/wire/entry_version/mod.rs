@@ -16,7 +16,7 @@ use table::FIELD_VERSIONS;
 /// Describes one protobuf field or enum value that can occur in a log entry. It holds the cluster version that
 /// introduced the field or value. For a field that is itself a message or enum, it also holds the name of that type.
 #[derive(Clone, Copy)]
-struct FieldVersion {
+struct ProtobufFieldVersion {
     since: Version,
     /// Name of the field's protobuf type, if that type is a message or enum whose own fields or values must also be
     /// checked for their cluster versions. Otherwise it is `None`.
@@ -65,8 +65,8 @@ fn required_by_message(message: &str, mut rest: &[u8]) -> Version {
 ///
 /// Returns `None` if `FIELD_VERSIONS` does not list the number. An unlisted number can only have been copied from a
 /// client's request, and every server version accepts such a number unchanged.
-fn lookup_field(type_name: &str, number: u64) -> Option<FieldVersion> {
-    static FIELDS: LazyLock<BTreeMap<(&str, u64), FieldVersion>> = LazyLock::new(|| {
+fn lookup_field(type_name: &str, number: u64) -> Option<ProtobufFieldVersion> {
+    static FIELDS: LazyLock<BTreeMap<(&str, u64), ProtobufFieldVersion>> = LazyLock::new(|| {
         let rows = FIELD_VERSIONS.iter();
         rows.flat_map(|(since, type_name, spec)| parse_row(*since, type_name, spec))
             .collect()
@@ -83,7 +83,7 @@ fn parse_row(
     since: Version,
     type_name: &'static str,
     spec: &'static str,
-) -> impl Iterator<Item = ((&'static str, u64), FieldVersion)> {
+) -> impl Iterator<Item = ((&'static str, u64), ProtobufFieldVersion)> {
     spec.split(' ').filter_map(move |spec| {
         let (_, definition) = spec.split_once('=')?;
         let (number, nested_type) = match definition.split_once(':') {
@@ -92,7 +92,7 @@ fn parse_row(
         };
         Some((
             (type_name, number.parse().ok()?),
-            FieldVersion { since, nested_type },
+            ProtobufFieldVersion { since, nested_type },
         ))
     })
 }

@@ -3,7 +3,7 @@
 use super::fixture::describe;
 use super::predicates::{has_empty_range, is_empty_txn};
 use super::requests::{grant, put, range, txn};
-use super::{DifferenceCheck, ResponseDiff, ResyncAction};
+use super::{DifferenceCheck, DifferingResponses, ServerResyncAction};
 use crate::differential::request::{PermissionEntry, Request};
 use gatehouse::pb::authpb;
 use gatehouse::pb::etcdserverpb as pb;
@@ -21,7 +21,7 @@ pub(super) static ROWS: &[DifferenceCheck] = &[
         explains: Some(|difference| {
             let idle = is_empty_txn(&difference.step.request);
             (idle && difference.ours.failed_with(USER_EMPTY))
-                .then_some(ResyncAction::RetryOnGatehouse)
+                .then_some(ServerResyncAction::RetryOnGatehouse)
         }),
     },
     DifferenceCheck {
@@ -39,7 +39,7 @@ pub(super) static ROWS: &[DifferenceCheck] = &[
             let refused = difference.ours.failed_with(USER_EMPTY);
             let not_found = "FailedPrecondition: user name not found";
             (request.name.is_empty() && refused && difference.etcd.failed_with(not_found))
-                .then_some(ResyncAction::Nothing)
+                .then_some(ServerResyncAction::Nothing)
         }),
     },
     DifferenceCheck {
@@ -53,7 +53,8 @@ pub(super) static ROWS: &[DifferenceCheck] = &[
         },
         explains: Some(|difference| {
             let empty = has_empty_range(&difference.step.request);
-            (empty && difference.etcd.failed_with(DENIED)).then_some(ResyncAction::RetryOnEtcd)
+            (empty && difference.etcd.failed_with(DENIED))
+                .then_some(ServerResyncAction::RetryOnEtcd)
         }),
     },
     DifferenceCheck {
@@ -69,7 +70,8 @@ pub(super) static ROWS: &[DifferenceCheck] = &[
             let refused = difference
                 .etcd
                 .failed_with("Unauthenticated: invalid auth token");
-            (asked && refused && difference.ours.outcome.is_ok()).then_some(ResyncAction::Nothing)
+            (asked && refused && difference.ours.outcome.is_ok())
+                .then_some(ServerResyncAction::Nothing)
         }),
     },
     DifferenceCheck {
@@ -101,7 +103,7 @@ pub(super) static ROWS: &[DifferenceCheck] = &[
                 difference.etcd.sorted_permissions()?,
                 difference.ours.sorted_permissions()?,
             );
-            (etcd == ours).then_some(ResyncAction::Nothing)
+            (etcd == ours).then_some(ServerResyncAction::Nothing)
         }),
     },
     DifferenceCheck {
@@ -154,7 +156,7 @@ pub(super) static ROWS: &[DifferenceCheck] = &[
             };
             let unsaid = request.sort_order == 0 && request.sort_target != 0 && request.limit > 0;
             let both = difference.etcd.outcome.is_ok() && difference.ours.outcome.is_ok();
-            (unsaid && both).then_some(ResyncAction::Nothing)
+            (unsaid && both).then_some(ServerResyncAction::Nothing)
         }),
     },
     DifferenceCheck {
@@ -246,7 +248,7 @@ fn permissions_at(response: &pb::AuthRoleGetResponse, key: &[u8]) -> String {
 ///
 /// The returned action revokes the range on etcd, and then grants it once with the permission type that Gatehouse
 /// lists.
-fn explain_repeated_grant(difference: &ResponseDiff<'_>) -> Option<ResyncAction> {
+fn explain_repeated_grant(difference: &DifferingResponses<'_>) -> Option<ServerResyncAction> {
     let etcd = difference.etcd.permissions.as_ref()?;
     let ours = difference.ours.permissions.as_ref()?;
     let Request::RoleGet(pb::AuthRoleGetRequest { role }) = &difference.step.request else {
@@ -282,5 +284,5 @@ fn explain_repeated_grant(difference: &ResponseDiff<'_>) -> Option<ResyncAction>
             }),
         }));
     }
-    Some(ResyncAction::RunOnEtcd(requests))
+    Some(ServerResyncAction::RunOnEtcd(requests))
 }

@@ -70,7 +70,7 @@ fn releases(cell: &str, word: &str) -> Vec<EtcdVersion> {
 }
 
 #[test]
-fn differences_table_row_is_parsed_with_its_etcd_version_range() {
+fn parser_of_differences_document_reads_the_etcd_versions_of_a_row() {
     let line =
         "| `x` | a call | `ok` since 3.5.0, before 3.6.9/3.7.1 | `no: a, b` here | because |";
     let parsed = parse_row(line);

@@ -37,7 +37,7 @@ pub(crate) struct DifferenceCheck {
     /// state. Otherwise the function returns `None`.
     ///
     /// The field itself is `None` if the random calls can never trigger this difference.
-    pub(crate) explains: Option<fn(&ResponseDiff<'_>) -> Option<ResyncAction>>,
+    pub(crate) explains: Option<fn(&DifferingResponses<'_>) -> Option<ServerResyncAction>>,
 }
 
 /// Future that runs the check for one row of `docs/differences.md` against one server. It resolves to a description of
@@ -45,7 +45,7 @@ pub(crate) struct DifferenceCheck {
 type DifferenceCheckFuture<'g> = Pin<Box<dyn Future<Output = String> + 'g>>;
 
 /// Pair of differing responses from etcd and Gatehouse to the same call.
-pub(crate) struct ResponseDiff<'a> {
+pub(crate) struct DifferingResponses<'a> {
     /// Version of the etcd under test.
     pub(crate) version: EtcdVersion,
     /// Whether auth was enabled before the call.
@@ -55,7 +55,7 @@ pub(crate) struct ResponseDiff<'a> {
     pub(crate) ours: &'a NormalisedResponse,
 }
 
-impl ResponseDiff<'_> {
+impl DifferingResponses<'_> {
     /// Whether the etcd under test is too old to have a certain change in behaviour. `releases` lists the first release
     /// with that change in each minor series, for example `3.5.28/3.6.9`.
     fn is_before(&self, releases: &str) -> bool {
@@ -68,7 +68,7 @@ impl ResponseDiff<'_> {
 
 /// Action that brings etcd and Gatehouse back to the same state. The differential test performs it after the two
 /// servers have handled a call differently, in one of the ways that `docs/differences.md` lists.
-pub(crate) enum ResyncAction {
+pub(crate) enum ServerResyncAction {
     /// No action is needed, because the servers still have the same state.
     Nothing,
     /// Repeat the call on Gatehouse as an administrator, and compare the new response with etcd's.
@@ -82,7 +82,7 @@ pub(crate) enum ResyncAction {
 impl DifferenceCheck {
     /// Returns the difference checks that run on servers started with default flags. The checks for JWTs and for the v2
     /// API need extra flags, so they are not included.
-    pub(crate) fn all() -> impl Iterator<Item = &'static DifferenceCheck> {
+    pub(crate) fn with_default_flags() -> impl Iterator<Item = &'static DifferenceCheck> {
         deliberate::ROWS
             .iter()
             .chain(access_checks::ROWS)
@@ -101,10 +101,12 @@ impl DifferenceCheck {
 }
 
 #[test]
-fn every_documented_difference_has_a_check_and_matches_both_servers() {
+fn gatehouse_and_etcd_behave_as_the_differences_document_says() {
     let documented = document::rows();
     let in_document: BTreeSet<&str> = documented.iter().map(|row| row.id.as_str()).collect();
-    let checked = DifferenceCheck::all().chain(jwt::ROWS).chain(v2::ROWS);
+    let checked = DifferenceCheck::with_default_flags()
+        .chain(jwt::ROWS)
+        .chain(v2::ROWS);
     let checked = checked.map(|row| row.id);
     let checked: BTreeSet<&str> = checked.collect();
     assert_eq!(
@@ -116,7 +118,7 @@ fn every_documented_difference_has_a_check_and_matches_both_servers() {
         in_document, checked,
         "the rows of docs/differences.md (left) do not match the checks (right)"
     );
-    let mut mismatches = check_rows(&documented, DifferenceCheck::all(), &[]);
+    let mut mismatches = check_rows(&documented, DifferenceCheck::with_default_flags(), &[]);
     mismatches.extend(check_rows(&documented, jwt::ROWS.iter(), &[jwt::flag()]));
     mismatches.extend(check_rows(
         &documented,

@@ -26,7 +26,7 @@ macro_rules! row {
 
 pub(super) static ROWS: &[DifferenceCheck] = &[
     row!("v2-directory", |at| {
-        let at = V2Fixture::reset(at, (&["/v2-directory", "/v2-directory/a"], &[]), &[]);
+        let at = V2AuthFixture::reset(at, (&["/v2-directory", "/v2-directory/a"], &[]), &[]);
         at.send_as_root("PUT /v2/keys/v2-directory/a", "value=1");
         at.send_as_root("PUT /v2/keys/v2-directory/b", "value=1");
         let shown = at.send_as_user("GET /v2/keys/v2-directory", "").json();
@@ -34,7 +34,7 @@ pub(super) static ROWS: &[DifferenceCheck] = &[
         format!("{nodes} of 2 keys")
     }),
     row!("v2-previous", |at| {
-        let at = V2Fixture::reset(at, (&[], &["/v2-previous"]), &[]);
+        let at = V2AuthFixture::reset(at, (&[], &["/v2-previous"]), &[]);
         at.send_as_root("PUT /v2/keys/v2-previous", "value=secret");
         let shown = at
             .send_as_user("PUT /v2/keys/v2-previous", "value=new")
@@ -46,13 +46,13 @@ pub(super) static ROWS: &[DifferenceCheck] = &[
         .to_owned()
     }),
     row!("v2-compare", |at| {
-        let at = V2Fixture::reset(at, (&[], &["/v2-compare"]), &[]);
+        let at = V2AuthFixture::reset(at, (&[], &["/v2-compare"]), &[]);
         at.send_as_root("PUT /v2/keys/v2-compare", "value=secret");
         let refused = at.send_as_user("PUT /v2/keys/v2-compare", "value=x&prevValue=guess");
         refused.json()["cause"].as_str().unwrap().to_owned()
     }),
     row!("v2-slash", |at| {
-        let at = V2Fixture::reset(at, (&["/v2-slash/*"], &["/v2-slash/*"]), &[]);
+        let at = V2AuthFixture::reset(at, (&["/v2-slash/*"], &["/v2-slash/*"]), &[]);
         at.send_as_root("PUT /v2/keys/v2-slash", "value=1");
         let asked = ["GET", "PUT", "DELETE"].map(|method| {
             let what = format!("{method} /v2/keys/v2-slash/");
@@ -61,28 +61,28 @@ pub(super) static ROWS: &[DifferenceCheck] = &[
         asked.join(", ")
     }),
     row!("v2-slash-behind", |at| {
-        let at = V2Fixture::reset(at, (&["/v2-slash-behind"], &[]), &[]);
+        let at = V2AuthFixture::reset(at, (&["/v2-slash-behind"], &[]), &[]);
         at.send_as_root("PUT /v2/keys/v2-slash-behind", "value=1");
         status(&at.send_as_user("GET /v2/keys/v2-slash-behind/", ""))
     }),
     row!("v2-guest", |at| {
-        let at = V2Fixture::reset(at, (&[], &[]), &["/v2-guest"]);
+        let at = V2AuthFixture::reset(at, (&[], &[]), &["/v2-guest"]);
         at.send_as_root("PUT /v2/keys/v2-guest/a", "value=1");
         let what = "GET /v2/keys/v2-guest?recursive=true";
         status(&http_request(&at.address, what, &[], ""))
     }),
     row!("v2-root-key", |at| {
-        let at = V2Fixture::reset(at, (&["/*"], &[]), &[]);
+        let at = V2AuthFixture::reset(at, (&["/*"], &[]), &[]);
         status(&at.send_as_user("GET /v2/keys", ""))
     }),
     row!("v2-empty-pattern", |at| {
-        let at = V2Fixture::reset(at, (&[], &[]), &[]);
+        let at = V2AuthFixture::reset(at, (&[], &[]), &[]);
         let role = json!({ "role": "e", "permissions": { "kv": { "read": [""] } } });
         at.send_as_root("DELETE /v2/auth/roles/e", "");
         status(&at.send_as_root("PUT /v2/auth/roles/e", &role.to_string()))
     }),
     row!("v2-empty-grant", |at| {
-        let at = V2Fixture::reset(at, (&[], &[]), &[]);
+        let at = V2AuthFixture::reset(at, (&[], &[]), &[]);
         at.send_as_root("DELETE /v2/auth/roles/g", "");
         let role = r#"{"role":"g","grant":{"kv":{"read":[],"write":[]}}}"#;
         let made = at.send_as_root("PUT /v2/auth/roles/g", role).json();
@@ -93,7 +93,7 @@ pub(super) static ROWS: &[DifferenceCheck] = &[
         .to_owned()
     }),
     row!("v2-hidden-user", |at| {
-        let at = V2Fixture::reset(at, (&[], &[]), &[]);
+        let at = V2AuthFixture::reset(at, (&[], &[]), &[]);
         at.send_as_root("PUT /v2/auth/users/_h", r#"{"user":"_h","password":"pw"}"#);
         let users = at.send_as_root("GET /v2/auth/users", "").body;
         let listed = if users.contains("_h") {
@@ -104,11 +104,11 @@ pub(super) static ROWS: &[DifferenceCheck] = &[
         listed.to_owned()
     }),
     row!("v2-members", |at| {
-        let at = V2Fixture::reset(at, (&[], &[]), &[]);
+        let at = V2AuthFixture::reset(at, (&[], &[]), &[]);
         status(&at.send_as_root("POST /v2/members", "{}"))
     }),
     row!("v2-long-password", |at| {
-        let at = V2Fixture::reset(at, (&[], &[]), &[]);
+        let at = V2AuthFixture::reset(at, (&[], &[]), &[]);
         let user = json!({ "user": "long", "password": "x".repeat(73) });
         at.send_as_root("DELETE /v2/auth/users/long", "");
         status(&at.send_as_root("PUT /v2/auth/users/long", &user.to_string()))
@@ -119,16 +119,16 @@ fn status(response: &HttpResponse) -> String {
     response.status.to_string()
 }
 
-struct V2Fixture {
+struct V2AuthFixture {
     address: String,
 }
 
-impl V2Fixture {
+impl V2AuthFixture {
     /// Enables v2 auth and creates a user named `u`. That user may read the keys that match the patterns in `read`, and
     /// may write the keys that match the patterns in `write`. The `guest` role may read the keys that match the
     /// patterns in `guests`.
-    fn reset(address: &str, (read, write): (&[&str], &[&str]), guests: &[&str]) -> V2Fixture {
-        let v2 = V2Fixture {
+    fn reset(address: &str, (read, write): (&[&str], &[&str]), guests: &[&str]) -> V2AuthFixture {
+        let v2 = V2AuthFixture {
             address: address.to_owned(),
         };
         v2.send_as_root("DELETE /v2/auth/enable", "");

@@ -1,9 +1,9 @@
 //! Generates logins, changes to users and roles, and calls that enable or disable auth.
 
 use super::data;
-use super::generator::{CallGenerator, FIRST_ROLES, FIRST_USERS, PASSWORDS};
+use super::generator::{FIRST_ROLES, FIRST_USERS, PASSWORDS, RandomCallGenerator};
 use super::request::Request;
-use super::step::{DifferentialStep, StepCredential};
+use super::step::{CallerCredential, DifferentialStep};
 use bytes::Bytes;
 use gatehouse::pb::authpb;
 use gatehouse::pb::etcdserverpb as pb;
@@ -13,7 +13,7 @@ use gatehouse::pb::etcdserverpb as pb;
 const USERS: [&str; 8] = ["root", "alice", "bob", "carol", "dave", "erin", "ghost", ""];
 const ROLES: [&str; 7] = ["root", "reader", "writer", "wide", "odd", "ghost", ""];
 
-impl CallGenerator {
+impl RandomCallGenerator {
     pub(super) fn login(&mut self) -> DifferentialStep {
         let name = self.rng.pick(&USERS);
         let password = match self.passwords.get(name) {
@@ -56,7 +56,7 @@ impl CallGenerator {
     fn queue_recreation(&mut self, user: &str) {
         if FIRST_USERS.contains(&user) && self.rng.chance(70) {
             let password = self.rng.pick(&PASSWORDS).to_owned();
-            let caller = StepCredential::Administrator;
+            let caller = CallerCredential::Administrator;
             let name = user.to_owned();
             let add = pb::AuthUserAddRequest {
                 name: name.clone(),

@@ -19,12 +19,12 @@ const VALUES: [&str; 5] = ["", "1", "2", "3", "longer"];
 
 /// Current revision and compaction revision of the store.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct RevisionBounds {
+pub(super) struct ReadableRevisionRange {
     pub(super) revision: i64,
     pub(super) compacted: i64,
 }
 
-impl RevisionBounds {
+impl ReadableRevisionRange {
     /// Returns a random revision for a request. It usually lies between the compaction revision and the current
     /// revision, so that the server can read it.
     fn random_revision(self, rng: &mut Rng) -> i64 {
@@ -42,7 +42,7 @@ impl RevisionBounds {
 }
 
 /// Generates a random KV request.
-pub(super) fn random_request(rng: &mut Rng, revisions: RevisionBounds) -> Request {
+pub(super) fn random_request(rng: &mut Rng, revisions: ReadableRevisionRange) -> Request {
     match rng.below(100) {
         0..38 => range_request(rng, revisions).into(),
         38..40 => unusual_sort_request(rng, revisions).into(),
@@ -104,7 +104,7 @@ fn delete(rng: &mut Rng) -> pb::DeleteRangeRequest {
 /// has a sort target and a limit, but no sort order.
 ///
 /// An invalid sort target is never generated, because it crashes etcd before 3.6.0 (issue 13554).
-fn unusual_sort_request(rng: &mut Rng, revisions: RevisionBounds) -> pb::RangeRequest {
+fn unusual_sort_request(rng: &mut Rng, revisions: ReadableRevisionRange) -> pb::RangeRequest {
     let read = range_request(rng, revisions);
     if rng.chance(30) {
         return pb::RangeRequest {
@@ -120,7 +120,7 @@ fn unusual_sort_request(rng: &mut Rng, revisions: RevisionBounds) -> pb::RangeRe
     }
 }
 
-fn range_request(rng: &mut Rng, revisions: RevisionBounds) -> pb::RangeRequest {
+fn range_request(rng: &mut Rng, revisions: ReadableRevisionRange) -> pb::RangeRequest {
     let (key, range_end) = range(rng);
     let limit = rng.pick(&[0, 0, 0, 1, 2, 3, 100, -1]);
     let sort_target = rng.pick(&[0, 0, 1, 2, 3, 4]);
@@ -157,7 +157,7 @@ fn range_request(rng: &mut Rng, revisions: RevisionBounds) -> pb::RangeRequest {
     }
 }
 
-fn compare(rng: &mut Rng, revisions: RevisionBounds) -> pb::Compare {
+fn compare(rng: &mut Rng, revisions: ReadableRevisionRange) -> pb::Compare {
     use pb::compare::TargetUnion;
     let (key, range_end) = range(rng);
     let range_end = if rng.chance(70) {
@@ -184,7 +184,7 @@ fn compare(rng: &mut Rng, revisions: RevisionBounds) -> pb::Compare {
     }
 }
 
-fn transaction(rng: &mut Rng, revisions: RevisionBounds, depth: usize) -> pb::TxnRequest {
+fn transaction(rng: &mut Rng, revisions: ReadableRevisionRange, depth: usize) -> pb::TxnRequest {
     // About a third of the transactions are read-only, which takes a different path through the server.
     let reads_only = rng.chance(30);
     let branch = |rng: &mut Rng| {
@@ -201,7 +201,12 @@ fn transaction(rng: &mut Rng, revisions: RevisionBounds, depth: usize) -> pb::Tx
     }
 }
 
-fn op(rng: &mut Rng, revisions: RevisionBounds, depth: usize, reads_only: bool) -> pb::RequestOp {
+fn op(
+    rng: &mut Rng,
+    revisions: ReadableRevisionRange,
+    depth: usize,
+    reads_only: bool,
+) -> pb::RequestOp {
     let request = match rng.below(40) {
         _ if reads_only => Some(Op::RequestRange(range_request(rng, revisions))),
         0 => None,

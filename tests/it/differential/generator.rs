@@ -6,7 +6,7 @@
 use super::administration::permission;
 use super::data;
 use super::request::{NormalisedResponse, Request};
-use super::step::{DifferentialStep, StepCredential};
+use super::step::{CallerCredential, DifferentialStep};
 use crate::rng::Rng;
 use gatehouse::pb::etcdserverpb as pb;
 use std::collections::{BTreeMap, VecDeque};
@@ -22,7 +22,7 @@ const FIRST_GRANTS: [(&str, i32, &str, &str); 3] = [
 pub(super) const PASSWORDS: [&str; 4] = ["one", "two", "with:colon", "ünïcode"];
 
 /// Generates the random calls that the differential test sends for one seed.
-pub(super) struct CallGenerator {
+pub(super) struct RandomCallGenerator {
     pub(super) rng: Rng,
     /// Calls that are waiting to be sent. The generator produces no new random call until this queue is empty.
     pub(super) queue: VecDeque<DifferentialStep>,
@@ -33,18 +33,18 @@ pub(super) struct CallGenerator {
     /// exist.
     pub(super) granted: Vec<pb::AuthRoleRevokePermissionRequest>,
     /// The store's current revision and its compaction revision, as last seen in successful calls.
-    revisions: data::RevisionBounds,
+    revisions: data::ReadableRevisionRange,
 }
 
-impl CallGenerator {
-    pub(super) fn new(seed: u64) -> CallGenerator {
-        let mut generator = CallGenerator {
+impl RandomCallGenerator {
+    pub(super) fn new(seed: u64) -> RandomCallGenerator {
+        let mut generator = RandomCallGenerator {
             rng: Rng::new(seed),
             queue: VecDeque::new(),
             passwords: BTreeMap::new(),
             auth_on: false,
             granted: Vec::new(),
-            revisions: data::RevisionBounds::default(),
+            revisions: data::ReadableRevisionRange::default(),
         };
         generator.queue_setup();
         generator
@@ -160,7 +160,7 @@ impl CallGenerator {
 
     fn queue(&mut self, request: impl Into<Request>) {
         self.queue.push_back(DifferentialStep {
-            caller: StepCredential::Anonymous,
+            caller: CallerCredential::Anonymous,
             request: request.into(),
         });
     }
@@ -176,7 +176,7 @@ impl CallGenerator {
 
     fn queue_first(&mut self, request: impl Into<Request>) {
         self.queue.push_front(DifferentialStep {
-            caller: StepCredential::Administrator,
+            caller: CallerCredential::Administrator,
             request: request.into(),
         });
     }
@@ -193,18 +193,18 @@ impl CallGenerator {
 
     /// Picks the credential for the next request at random. `percent` is the probability, in per cent, of picking
     /// `root`.
-    pub(super) fn caller(&mut self, percent: usize) -> StepCredential {
+    pub(super) fn caller(&mut self, percent: usize) -> CallerCredential {
         if self.rng.chance(percent) {
-            return StepCredential::User("root".into());
+            return CallerCredential::User("root".into());
         }
         match self.rng.below(20) {
-            0..7 => StepCredential::User("alice".into()),
-            7..12 => StepCredential::User("bob".into()),
-            12..15 => StepCredential::User("carol".into()),
-            15 => StepCredential::User("dave".into()),
-            16 => StepCredential::Anonymous,
-            17 => StepCredential::PreviousLogin(self.rng.pick(&["root", "alice", "bob"]).into()),
-            _ => StepCredential::LiteralToken(
+            0..7 => CallerCredential::User("alice".into()),
+            7..12 => CallerCredential::User("bob".into()),
+            12..15 => CallerCredential::User("carol".into()),
+            15 => CallerCredential::User("dave".into()),
+            16 => CallerCredential::Anonymous,
+            17 => CallerCredential::PreviousLogin(self.rng.pick(&["root", "alice", "bob"]).into()),
+            _ => CallerCredential::LiteralToken(
                 self.rng
                     .pick(&[
                         "",

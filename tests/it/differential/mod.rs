@@ -13,8 +13,8 @@ pub(crate) mod step;
 
 use crate::client::block_on;
 use crate::etcd::EtcdVersion;
-use generator::CallGenerator;
-use run::{DifferentialRun, UnexplainedDiff};
+use generator::RandomCallGenerator;
+use run::{DifferentialTestRun, UndocumentedResponseDifference};
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Instant;
@@ -29,7 +29,7 @@ const STEPS: usize = 1_500;
 
 /// Statistics of the differential test, summed over the runs of all seeds.
 #[derive(Default)]
-struct RunTotals {
+struct DifferentialTestTotals {
     calls: u64,
     /// Maps each RPC name to the number of calls that succeeded and the number of calls that failed.
     outcomes: BTreeMap<&'static str, [u64; 2]>,
@@ -44,7 +44,7 @@ fn random_calls_match_etcd_except_for_documented_differences() {
         return;
     };
     let start = Instant::now();
-    let mut totals = RunTotals::default();
+    let mut totals = DifferentialTestTotals::default();
     for seed in seeds() {
         run_seed(version, seed, &mut totals);
     }
@@ -74,9 +74,9 @@ fn seeds() -> Range<u64> {
     from.parse().expect("a number")..to.parse().expect("a number")
 }
 
-fn run_seed(version: EtcdVersion, seed: u64, totals: &mut RunTotals) {
-    let mut run = DifferentialRun::start(version);
-    let mut generator = CallGenerator::new(seed);
+fn run_seed(version: EtcdVersion, seed: u64, totals: &mut DifferentialTestTotals) {
+    let mut run = DifferentialTestRun::start(version);
+    let mut generator = RandomCallGenerator::new(seed);
     let mut steps = Vec::new();
     let result = block_on(async {
         for _ in 0..STEPS {
@@ -87,7 +87,7 @@ fn run_seed(version: EtcdVersion, seed: u64, totals: &mut RunTotals) {
                 generator.record_success(&step, &response);
             }
         }
-        Ok::<(), Box<UnexplainedDiff>>(())
+        Ok::<(), Box<UndocumentedResponseDifference>>(())
     });
     if let Err(found) = result {
         drop(run);
@@ -109,11 +109,11 @@ fn run_seed(version: EtcdVersion, seed: u64, totals: &mut RunTotals) {
 fn report(
     seed: u64,
     number: usize,
-    found: &UnexplainedDiff,
+    found: &UndocumentedResponseDifference,
     minimised: &[DifferentialStep],
 ) -> String {
     use std::fmt::Write as _;
-    let UnexplainedDiff {
+    let UndocumentedResponseDifference {
         step,
         etcd,
         ours,

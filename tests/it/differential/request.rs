@@ -79,7 +79,7 @@ pub(crate) type PermissionEntry = (i32, Vec<u8>, Vec<u8>);
 
 /// Accessors for the few response fields whose values the differential test uses directly, such as the auth token. The
 /// test compares all other fields only through the response's `Debug` text.
-trait ResponseFields: Debug {
+trait ResponseFieldAccessors: Debug {
     fn token(&self) -> Option<String> {
         None
     }
@@ -89,13 +89,13 @@ trait ResponseFields: Debug {
     }
 }
 
-impl ResponseFields for pb::AuthenticateResponse {
+impl ResponseFieldAccessors for pb::AuthenticateResponse {
     fn token(&self) -> Option<String> {
         Some(self.token.clone())
     }
 }
 
-impl ResponseFields for pb::AuthRoleGetResponse {
+impl ResponseFieldAccessors for pb::AuthRoleGetResponse {
     fn permissions(&self) -> Option<Vec<PermissionEntry>> {
         let listed = |perm: &gatehouse::pb::authpb::Permission| {
             (perm.perm_type, perm.key.to_vec(), perm.range_end.to_vec())
@@ -105,7 +105,7 @@ impl ResponseFields for pb::AuthRoleGetResponse {
 }
 
 macro_rules! plain_replies {
-    ($($message:ident)*) => { $(impl ResponseFields for pb::$message {})* };
+    ($($message:ident)*) => { $(impl ResponseFieldAccessors for pb::$message {})* };
 }
 
 plain_replies! {
@@ -118,7 +118,7 @@ plain_replies! {
 }
 
 impl NormalisedResponse {
-    fn new<R: ResponseFields>(result: Result<R, Status>) -> NormalisedResponse {
+    fn new<R: ResponseFieldAccessors>(result: Result<R, Status>) -> NormalisedResponse {
         match result {
             Ok(message) => {
                 let token = message.token();
@@ -195,7 +195,7 @@ fn masked(text: &str, name: &str) -> String {
 }
 
 #[test]
-fn nonzero_cluster_and_member_ids_are_masked_in_compared_responses() {
+fn response_comparison_masks_nonzero_cluster_ids_and_member_ids() {
     let text = "ResponseHeader { cluster_id: 12, member_id: 0, revision: 7, raft_term: 2 }";
     assert_eq!(
         masked(&masked(text, "cluster_id: "), "member_id: "),

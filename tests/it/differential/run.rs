@@ -2,20 +2,20 @@
 //! difference.
 
 use super::request::{NormalisedResponse, Request};
-use super::step::{DifferentialStep, ServerSession, StepCredential};
-use crate::differences::{DifferenceCheck, ResponseDiff, ResyncAction};
+use super::step::{CallerCredential, ComparedServerClient, DifferentialStep};
+use crate::differences::{DifferenceCheck, DifferingResponses, ServerResyncAction};
 use crate::etcd::{EtcdCluster, EtcdVersion};
 use crate::harness::GatehouseCluster;
 use std::collections::BTreeMap;
 
 /// State of the differential test for one seed. It holds a newly started etcd server, a newly started Gatehouse server,
 /// and statistics about the calls sent to them.
-pub(super) struct DifferentialRun {
+pub(super) struct DifferentialTestRun {
     _etcd: EtcdCluster,
     _cluster: GatehouseCluster,
     version: EtcdVersion,
-    etcd: ServerSession,
-    ours: ServerSession,
+    etcd: ComparedServerClient,
+    ours: ComparedServerClient,
     auth_on: bool,
     /// Number of times that each documented difference between etcd and Gatehouse occurred. The map key is the name of
     /// the difference in `docs/differences.md`.
@@ -25,7 +25,7 @@ pub(super) struct DifferentialRun {
 }
 
 /// A difference between the responses of etcd and Gatehouse that is not listed in `docs/differences.md`.
-pub(super) struct UnexplainedDiff {
+pub(super) struct UndocumentedResponseDifference {
     pub(super) step: DifferentialStep,
     pub(super) etcd: NormalisedResponse,
     pub(super) ours: NormalisedResponse,
@@ -37,18 +37,18 @@ pub(super) struct UnexplainedDiff {
     pub(super) resync_error: String,
 }
 
-impl DifferentialRun {
+impl DifferentialTestRun {
     /// Starts a new etcd server and a new Gatehouse server. `version` is the version of the installed etcd.
-    pub(super) fn start(version: EtcdVersion) -> DifferentialRun {
+    pub(super) fn start(version: EtcdVersion) -> DifferentialTestRun {
         let (etcd, cluster) = std::thread::scope(|scope| {
             let etcd = scope.spawn(EtcdCluster::start);
             let cluster = GatehouseCluster::start_in_memory(&["--bcrypt-cost=4"]);
             (etcd.join().unwrap(), cluster)
         });
-        DifferentialRun {
+        DifferentialTestRun {
             version,
-            etcd: ServerSession::new(&etcd.address()),
-            ours: ServerSession::new(&cluster.members[0].address()),
+            etcd: ComparedServerClient::new(&etcd.address()),
+            ours: ComparedServerClient::new(&cluster.members[0].address()),
             _etcd: etcd,
             _cluster: cluster,
             auth_on: false,
@@ -64,7 +64,7 @@ impl DifferentialRun {
     pub(super) async fn execute(
         &mut self,
         step: &DifferentialStep,
-    ) -> Result<NormalisedResponse, Box<UnexplainedDiff>> {
+    ) -> Result<NormalisedResponse, Box<UndocumentedResponseDifference>> {
         let response = self.compare(step).await?;
         match &step.request {
             Request::AuthEnable(_) if response.outcome.is_ok() => self.auth_on = true,
@@ -77,14 +77,14 @@ impl DifferentialRun {
     async fn compare(
         &mut self,
         step: &DifferentialStep,
-    ) -> Result<NormalisedResponse, Box<UnexplainedDiff>> {
+    ) -> Result<NormalisedResponse, Box<UndocumentedResponseDifference>> {
         let (mut etcd, mut ours) = tokio::join!(self.etcd.execute(step), self.ours.execute(step));
         let counted = self.outcomes.entry(step.request.name()).or_default();
         counted[usize::from(ours.outcome.is_err())] += 1;
         let mut current_step = step.clone();
         let mut rows: Vec<&'static str> = Vec::new();
         while !etcd.is_equivalent(&ours) {
-            let difference = ResponseDiff {
+            let difference = DifferingResponses {
                 version: self.version,
                 auth_on: self.auth_on,
                 step: &current_step,
@@ -92,7 +92,8 @@ impl DifferentialRun {
                 ours: &ours,
             };
             // Several rows may apply to one call, but each row at most once.
-            let mut remaining = DifferenceCheck::all().filter(|row| !rows.contains(&row.id));
+            let mut remaining =
+                DifferenceCheck::with_default_flags().filter(|row| !rows.contains(&row.id));
             let found = remaining.find_map(|row| Some((row.id, (row.explains?)(&difference)?)));
             let resynced = match found {
                 Some((id, action)) => {
@@ -103,7 +104,7 @@ impl DifferentialRun {
                 None => Err(String::new()),
             };
             if let Err(resync_error) = resynced {
-                return Err(Box::new(UnexplainedDiff {
+                return Err(Box::new(UndocumentedResponseDifference {
                     step: step.clone(),
                     etcd,
                     ours,
@@ -111,7 +112,7 @@ impl DifferentialRun {
                     resync_error,
                 }));
             }
-            current_step.caller = StepCredential::Administrator;
+            current_step.caller = CallerCredential::Administrator;
         }
         for row in rows {
             *self.explained.entry(row).or_default() += 1;
@@ -126,24 +127,24 @@ impl DifferentialRun {
     /// example with the response to a repeated call. The caller then compares the two again.
     async fn resync(
         &mut self,
-        action: ResyncAction,
+        action: ServerResyncAction,
         request: &Request,
         etcd: &mut NormalisedResponse,
         ours: &mut NormalisedResponse,
     ) -> Result<(), String> {
         match action {
-            ResyncAction::Nothing => {}
-            ResyncAction::RetryOnGatehouse => {
+            ServerResyncAction::Nothing => {}
+            ServerResyncAction::RetryOnGatehouse => {
                 *ours = self.ours.as_root(request).await;
                 self.ours.record_credentials(request, ours);
                 return Ok(());
             }
-            ResyncAction::RetryOnEtcd => {
+            ServerResyncAction::RetryOnEtcd => {
                 *etcd = self.etcd.as_root(request).await;
                 self.etcd.record_credentials(request, etcd);
                 return Ok(());
             }
-            ResyncAction::RunOnEtcd(requests) => {
+            ServerResyncAction::RunOnEtcd(requests) => {
                 for request in &requests {
                     let response = self.etcd.as_root(request).await;
                     if let Err(error) = response.outcome {

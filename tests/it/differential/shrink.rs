@@ -2,7 +2,7 @@
 //! removal is kept if the servers still respond differently to the last step. The search ends when its time budget is
 //! used up.
 
-use super::run::DifferentialRun;
+use super::run::DifferentialTestRun;
 use super::step::DifferentialStep;
 use crate::client::block_on;
 use crate::etcd::EtcdVersion;
@@ -43,7 +43,7 @@ pub(super) fn shrink(
 }
 
 fn last_step_differs(version: EtcdVersion, steps: &[DifferentialStep]) -> bool {
-    let mut run = DifferentialRun::start(version);
+    let mut run = DifferentialTestRun::start(version);
     let (last, before) = steps.split_last().expect("the list of steps is not empty");
     block_on(async {
         for step in before {

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 /// The credential that the differential test sends with one request.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum StepCredential {
+pub(crate) enum CallerCredential {
     /// The request is sent without an auth token.
     Anonymous,
     /// Sends this string unchanged as the auth token.
@@ -22,13 +22,13 @@ pub(crate) enum StepCredential {
 /// One step of the differential test: a request and the credential with which it is sent.
 #[derive(Clone, Debug)]
 pub(crate) struct DifferentialStep {
-    pub(crate) caller: StepCredential,
+    pub(crate) caller: CallerCredential,
     pub(crate) request: Request,
 }
 
 /// Client for one of the two servers in the differential test, either etcd or Gatehouse. It remembers the auth tokens
 /// that its server has issued.
-pub(crate) struct ServerSession {
+pub(crate) struct ComparedServerClient {
     anonymous: GrpcTestClient,
     /// Maps each user name to the tokens of that user's last two logins, the newer token first.
     tokens: BTreeMap<String, (String, String)>,
@@ -38,9 +38,9 @@ pub(crate) struct ServerSession {
 /// Invalid token that is sent for a user who has not logged in.
 const INVALID_TOKEN: &str = "none";
 
-impl ServerSession {
-    pub(super) fn new(address: &str) -> ServerSession {
-        ServerSession {
+impl ComparedServerClient {
+    pub(super) fn new(address: &str) -> ComparedServerClient {
+        ComparedServerClient {
             anonymous: GrpcTestClient::anonymous(address),
             tokens: BTreeMap::new(),
             root_password: String::new(),
@@ -93,16 +93,16 @@ impl ServerSession {
         }
     }
 
-    fn client(&self, caller: &StepCredential) -> Option<GrpcTestClient> {
+    fn client(&self, caller: &CallerCredential) -> Option<GrpcTestClient> {
         let token = match caller {
-            StepCredential::Administrator => return None,
-            StepCredential::Anonymous => return Some(self.anonymous.clone()),
-            StepCredential::LiteralToken(text) => text,
-            StepCredential::User(name) => self
+            CallerCredential::Administrator => return None,
+            CallerCredential::Anonymous => return Some(self.anonymous.clone()),
+            CallerCredential::LiteralToken(text) => text,
+            CallerCredential::User(name) => self
                 .tokens
                 .get(name)
                 .map_or(INVALID_TOKEN, |(last, _)| last),
-            StepCredential::PreviousLogin(name) => self
+            CallerCredential::PreviousLogin(name) => self
                 .tokens
                 .get(name)
                 .map_or(INVALID_TOKEN, |(_, former)| former),

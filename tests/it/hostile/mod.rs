@@ -43,12 +43,12 @@ const GROWTH_MAX: u64 = 300 << 20;
 const KEYS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/src/credential/testdata");
 
 #[test]
-fn member_with_simple_tokens_survives_malformed_messages() {
+fn member_using_simple_auth_tokens_survives_malformed_grpc_messages() {
     fuzz_member("simple");
 }
 
 #[test]
-fn member_with_jwts_survives_malformed_messages() {
+fn member_using_jwt_auth_survives_malformed_grpc_messages() {
     fuzz_member(&format!(
         "jwt,sign-method=RS256,priv-key={KEYS}/rsa.key,pub-key={KEYS}/rsa.pub,ttl=1h"
     ));
@@ -201,7 +201,7 @@ fn is_client_error(status: &Status) -> bool {
 }
 
 /// Opens a watch stream that sends one empty request and never reads a response.
-async fn open_idle_stream(address: &str) -> Option<raw::IdleStream> {
+async fn open_idle_stream(address: &str) -> Option<raw::IdleGrpcStream> {
     let raw = RawGrpcClient::new(address);
     let first = pb::WatchRequest {
         request_union: None,
@@ -215,7 +215,7 @@ async fn open_idle_stream(address: &str) -> Option<raw::IdleStream> {
 /// The summary does not include the hash of the auth state. That hash can change without any client request, because
 /// members report the use of tokens in the background.
 #[derive(Debug, PartialEq)]
-struct StateSummary {
+struct MemberStateSummary {
     revision: i64,
     kv_hash: u32,
     auth_revision: u64,
@@ -226,12 +226,12 @@ struct StateSummary {
 /// Reads a summary of the member's state. The keys are read at `revision`, where 0 means the latest revision. To
 /// compare two summaries, read both at the same revision, because a lease may expire between the reads and delete its
 /// keys.
-async fn state_summary(root: &GrpcTestClient, revision: i64) -> StateSummary {
+async fn state_summary(root: &GrpcTestClient, revision: i64) -> MemberStateSummary {
     let hash = root.hash_kv(pb::HashKvRequest { revision }).await.unwrap();
     let status = root.auth_status(pb::AuthStatusRequest {}).await.unwrap();
     let users = root.user_list(pb::AuthUserListRequest {}).await.unwrap();
     let roles = root.role_list(pb::AuthRoleListRequest {}).await.unwrap();
-    StateSummary {
+    MemberStateSummary {
         revision: hash.hash_revision,
         kv_hash: hash.hash,
         auth_revision: status.auth_revision,

@@ -27,7 +27,7 @@ fn path(call: &str) -> PathAndQuery {
 pub(super) struct RawGrpcClient(Channel);
 
 /// Open gRPC stream that the client neither closes nor reads.
-pub(super) struct IdleStream(
+pub(super) struct IdleGrpcStream(
     #[expect(dead_code, reason = "the field only keeps the stream open")] Streaming<Bytes>,
 );
 
@@ -58,7 +58,7 @@ impl RawGrpcClient {
 
     /// Opens a gRPC stream for the RPC named `call`, sends one message and leaves the stream open. Returns `None` if
     /// the member rejects the stream.
-    pub(super) async fn open(&self, call: &str, message: Vec<u8>) -> Option<IdleStream> {
+    pub(super) async fn open(&self, call: &str, message: Vec<u8>) -> Option<IdleGrpcStream> {
         let messages = iter([Bytes::from(message)]).chain(pending());
         let mut client = tonic::client::Grpc::new(self.0.clone());
         ready(&mut client).await.ok()?;
@@ -66,7 +66,7 @@ impl RawGrpcClient {
         opened
             .await
             .ok()
-            .map(|responses| IdleStream(responses.into_inner()))
+            .map(|responses| IdleGrpcStream(responses.into_inner()))
     }
 }
 

@@ -145,15 +145,15 @@ fn strip_variable_fields(json: &mut Value) {
 }
 
 /// Client for the JSON gateway of one server. It caches the auth token of each user.
-struct GatewayClient {
+struct JsonGatewayClient {
     address: String,
     tokens: BTreeMap<&'static str, String>,
 }
 
-impl GatewayClient {
-    fn new(address: String) -> GatewayClient {
+impl JsonGatewayClient {
+    fn new(address: String) -> JsonGatewayClient {
         let tokens = BTreeMap::from([("nobody", "nobody.1".to_owned())]);
-        GatewayClient { address, tokens }
+        JsonGatewayClient { address, tokens }
     }
 
     fn call(&mut self, user: &'static str, path: &str, text: &str) -> HttpResponse {
@@ -197,8 +197,8 @@ fn json_gateway_responses_match_etcd() {
         EtcdCluster::start(),
         GatehouseCluster::start_in_memory(&["--bcrypt-cost=4"]),
     );
-    let mut theirs = GatewayClient::new(etcd.address());
-    let mut ours = GatewayClient::new(cluster.members[0].address());
+    let mut theirs = JsonGatewayClient::new(etcd.address());
+    let mut ours = JsonGatewayClient::new(cluster.members[0].address());
     let mut different = Vec::new();
     for (user, path, text) in REQUESTS {
         let [mut own, other] =
@@ -220,7 +220,7 @@ fn json_gateway_rejects_invalid_token_with_401() {
     let cluster = GatehouseCluster::start_in_memory(&["--bcrypt-cost=4"]);
     let address = cluster.members[0].address();
     set_up_auth(&address);
-    let mut server = GatewayClient::new(address.clone());
+    let mut server = JsonGatewayClient::new(address.clone());
     let expected = json!({
         "error": "etcdserver: invalid auth token",
         "message": "etcdserver: invalid auth token",
@@ -250,7 +250,7 @@ fn json_gateway_rejects_invalid_token_with_401() {
 /// A client certificate on a JSON gateway connection might belong to a proxy between the browser and the member. The
 /// certificate's common name (CN) must therefore not be used to identify the caller.
 #[test]
-fn certificate_cn_does_not_authenticate_json_gateway_calls() {
+fn json_gateway_does_not_authenticate_callers_by_client_certificate() {
     let certificate = format!("{TLS_DIR}/member.crt");
     let cluster = GatehouseCluster::start_tls(1, &tls_flags(Path::new(&certificate)));
     set_up_auth_with(&etcdctl_with_cert(&cluster, "nameless"));

@@ -3,7 +3,7 @@
 use super::client::{curl, http_request, send_raw};
 use crate::certificates::{TLS_DIR, tls_flags};
 use crate::etcd::{EtcdCluster, EtcdVersion};
-use crate::etcdctl::{Etcdctl, set_up_auth};
+use crate::etcdctl::{EtcdctlRunner, set_up_auth};
 use crate::harness::{GatehouseCluster, free_port};
 use std::path::Path;
 
@@ -28,10 +28,10 @@ fn health_endpoints_need_no_token() {
 }
 
 #[test]
-fn health_reports_alarm_unless_it_is_excluded() {
+fn health_endpoint_reports_alarm_unless_request_excludes_that_alarm() {
     let cluster = GatehouseCluster::start_in_memory(&["--quota-backend-bytes=1000"]);
     let address = cluster.members[0].address();
-    let etcdctl = Etcdctl::anonymous(&address);
+    let etcdctl = EtcdctlRunner::anonymous(&address);
     let full = "x".repeat(1_000);
     etcdctl.run(&format!("put a {full}")).assert_stdout("OK\n");
     assert_eq!(etcdctl.run("put b c").code, 1);
@@ -56,13 +56,13 @@ fn http_version_endpoint_matches_version_in_grpc_status_response() {
     let version = versions["etcdserver"].as_str().unwrap();
     assert_eq!(versions["etcdcluster"], version);
     assert!(EtcdVersion::parse(version).is_some(), "{version}");
-    let status = Etcdctl::anonymous(&address).run("endpoint status");
+    let status = EtcdctlRunner::anonymous(&address).run("endpoint status");
     let expected = format!(", {version}, ");
     assert!(status.stdout.contains(&expected), "{}", status.stdout);
 }
 
 #[test]
-fn unsupported_methods_and_paths_are_rejected_like_etcd() {
+fn unsupported_http_methods_and_paths_get_the_same_errors_as_in_etcd() {
     if EtcdVersion::installed().is_none() {
         return;
     }
@@ -87,7 +87,7 @@ fn unsupported_methods_and_paths_are_rejected_like_etcd() {
 }
 
 #[test]
-fn metrics_and_http_ports_serve_only_their_own_endpoints() {
+fn metrics_port_and_http_port_each_serve_only_their_own_endpoints() {
     let (metrics, http) = (free_port(), free_port());
     let flags = [
         format!("--listen-metrics-urls=http://127.0.0.1:{metrics}"),
@@ -103,10 +103,10 @@ fn metrics_and_http_ports_serve_only_their_own_endpoints() {
     assert_eq!(status(&http, "GET /version"), 200);
     // With a separate HTTP port, the client port serves only gRPC.
     assert_eq!(send_raw(&clients, b"GET /health HTTP/1.0\r\n\r\n"), "");
-    Etcdctl::anonymous(&clients)
+    EtcdctlRunner::anonymous(&clients)
         .run("put a b")
         .assert_stdout("OK\n");
-    let elsewhere = Etcdctl::anonymous(&http).with_flags("--command-timeout=2s");
+    let elsewhere = EtcdctlRunner::anonymous(&http).with_flags("--command-timeout=2s");
     assert_eq!(elsewhere.run("put a b").code, 1);
 }
 

@@ -65,7 +65,7 @@ fn stalled_requests_do_not_block_other_clients() {
 const GROWTH_BYTES_MAX: u64 = 256 << 20;
 
 #[test]
-fn oversized_or_conflicting_http_requests_are_rejected_with_bounded_memory() {
+fn oversized_or_malformed_http_requests_are_rejected_without_using_much_memory() {
     let cluster = GatehouseCluster::start_in_memory(&[]);
     let (member, address) = (&cluster.members[0], cluster.members[0].address());
     let before = member.memory_bytes("VmRSS");
@@ -179,7 +179,7 @@ fn cors_and_host_whitelist_flags_are_enforced() {
 }
 
 #[test]
-fn disabled_gateway_returns_404_for_json_calls() {
+fn json_calls_return_404_when_the_gateway_is_disabled() {
     let cluster = GatehouseCluster::start_in_memory(&["--enable-grpc-gateway=false"]);
     let address = cluster.members[0].address();
     let response = http_request(&address, "POST /v3/kv/range", &[], r#"{"key":"Zm9v"}"#);

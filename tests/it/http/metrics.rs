@@ -2,7 +2,7 @@
 
 use super::client::http_request;
 use crate::etcd::{EtcdCluster, EtcdVersion};
-use crate::etcdctl::{Etcdctl, set_up_auth};
+use crate::etcdctl::{EtcdctlRunner, set_up_auth};
 use crate::harness::{GatehouseCluster, eventually, free_port, scratch_dir};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -151,7 +151,7 @@ fn every_etcd_metric_is_served_or_documented_as_missing() {
 }
 
 #[test]
-fn metrics_track_requests_and_expose_no_users_keys_or_passwords() {
+fn metrics_count_requests_without_revealing_user_names_or_other_client_data() {
     let cluster = GatehouseCluster::start_in_memory(&["--bcrypt-cost=4"]);
     let address = cluster.members[0].address();
     let before = MetricsScrape::fetch(&address);
@@ -210,7 +210,7 @@ fn metrics_track_requests_and_expose_no_users_keys_or_passwords() {
 fn watch_and_lease_metrics_reflect_client_activity() {
     let cluster = GatehouseCluster::start_in_memory(&[]);
     let address = cluster.members[0].address();
-    let etcdctl = Etcdctl::anonymous(&address);
+    let etcdctl = EtcdctlRunner::anonymous(&address);
     let watch = etcdctl.run_in_background("watch foo");
     let watches = || MetricsScrape::fetch(&address).sum("etcd_debugging_mvcc_watcher_total", &[]);
     eventually("the watch", || (watches() == 1.0).then_some(()));
@@ -245,7 +245,7 @@ fn watch_and_lease_metrics_reflect_client_activity() {
 }
 
 #[test]
-fn leader_failure_shows_in_peer_metrics() {
+fn peer_network_metrics_show_that_the_leader_was_killed() {
     let mut cluster = GatehouseCluster::start(3, &[]);
     let is_leader =
         |address: &str| MetricsScrape::fetch(address).sum("etcd_server_is_leader", &[]) == 1.0;
@@ -292,7 +292,7 @@ fn metrics_are_served_on_both_the_metrics_port_and_the_http_port() {
 }
 
 #[test]
-fn promtool_reports_no_warnings_beyond_those_for_etcd() {
+fn promtool_warns_about_no_metrics_problem_that_etcd_does_not_also_have() {
     let cluster = GatehouseCluster::start(2, &["--metrics=extensive"]);
     let address = cluster.members[0].address();
     http_request(&address, "GET /readyz", &[], "");

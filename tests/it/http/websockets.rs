@@ -2,7 +2,7 @@
 
 use super::client::http_request;
 use crate::etcd::{EtcdCluster, EtcdVersion};
-use crate::etcdctl::{Etcdctl, set_up_auth_with};
+use crate::etcdctl::{EtcdctlRunner, set_up_auth_with};
 use crate::harness::{GatehouseCluster, WAIT_TIMEOUT};
 use serde_json::{Value, json};
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
@@ -108,7 +108,7 @@ fn watch_and_range_work_over_websocket() {
 fn websocket_token_is_read_from_subprotocol_header() {
     let cluster = GatehouseCluster::start_in_memory(&["--bcrypt-cost=4"]);
     let address = cluster.members[0].address();
-    let anonymous = Etcdctl::anonymous(&address);
+    let anonymous = EtcdctlRunner::anonymous(&address);
     anonymous.run("put foo bar").assert_stdout("OK\n");
     set_up_auth_with(&anonymous);
     let login = r#"{"name":"alice","password":"alicepw"}"#;
@@ -135,7 +135,7 @@ fn websocket_token_is_read_from_subprotocol_header() {
 }
 
 #[test]
-fn closing_websocket_cancels_its_call() {
+fn closing_a_websocket_cancels_the_rpc_running_over_it() {
     let cluster = GatehouseCluster::start_in_memory(&[]);
     let address = cluster.members[0].address();
     // A lock waiter's key is deleted when its client disconnects.
@@ -156,7 +156,7 @@ fn closing_websocket_cancels_its_call() {
 }
 
 #[test]
-fn websocket_rejects_invalid_request_and_disallowed_origin() {
+fn websocket_endpoint_rejects_invalid_requests_and_disallowed_origins() {
     let cluster = GatehouseCluster::start_in_memory(&["--cors=https://here.example"]);
     let address = cluster.members[0].address();
     let allowed_origin = "Origin: https://here.example\r\n";

@@ -7,15 +7,15 @@ use crate::client::block_on;
 use crate::harness::gatehouse;
 use gatehouse::pb::etcdserverpb as pb;
 use relay::NetworkLinkConfig;
-use relayed_cluster::{RelayedCluster, RelayedClusterConfig};
+use relayed_cluster::{SlowNetworkCluster, SlowNetworkClusterConfig};
 
 #[test]
-fn slow_put_lasting_several_election_timeouts_causes_no_election() {
+fn put_that_takes_several_election_timeouts_to_replicate_triggers_no_election() {
     let link = NetworkLinkConfig {
         bits_per_second: Some(2_000_000),
         ..NetworkLinkConfig::with_round_trip_ms(10)
     };
-    let cluster = RelayedCluster::start(gatehouse, RelayedClusterConfig::with_link(link));
+    let cluster = SlowNetworkCluster::start(gatehouse, SlowNetworkClusterConfig::with_link(link));
     block_on(async {
         let leader = cluster.client(cluster.wait_for_leader().await.expect("the cluster forms"));
         let term = async || leader.status(pb::StatusRequest {}).await.unwrap().raft_term;
@@ -28,12 +28,12 @@ fn slow_put_lasting_several_election_timeouts_causes_no_election() {
 
 #[test]
 fn cluster_forms_over_tls_when_connecting_takes_over_a_second() {
-    let setup = RelayedClusterConfig {
+    let setup = SlowNetworkClusterConfig {
         election_ms: 2_000,
         peer_tls: true,
-        ..RelayedClusterConfig::with_link(NetworkLinkConfig::with_round_trip_ms(400))
+        ..SlowNetworkClusterConfig::with_link(NetworkLinkConfig::with_round_trip_ms(400))
     };
-    let cluster = RelayedCluster::start(gatehouse, setup);
+    let cluster = SlowNetworkCluster::start(gatehouse, setup);
     block_on(async {
         let leader = cluster.wait_for_leader().await.expect("the cluster forms");
         let follower = cluster.client((leader + 1) % setup.members);

@@ -13,9 +13,9 @@ use tempfile::TempDir;
 
 const CERTIFICATES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/testdata/tls");
 
-/// Startup options of a `RelayedCluster`.
+/// Startup options of a `SlowNetworkCluster`.
 #[derive(Clone, Copy)]
-pub(crate) struct RelayedClusterConfig {
+pub(crate) struct SlowNetworkClusterConfig {
     pub(crate) members: usize,
     pub(crate) link: NetworkLinkConfig,
     /// Election timeout in milliseconds. The heartbeat interval is a tenth of it.
@@ -23,11 +23,11 @@ pub(crate) struct RelayedClusterConfig {
     pub(crate) peer_tls: bool,
 }
 
-impl RelayedClusterConfig {
+impl SlowNetworkClusterConfig {
     /// Returns the configuration of a three-member cluster whose network links have the latency and bandwidth in
     /// `link`. The members use the default timeouts and no TLS.
-    pub(crate) fn with_link(link: NetworkLinkConfig) -> RelayedClusterConfig {
-        RelayedClusterConfig {
+    pub(crate) fn with_link(link: NetworkLinkConfig) -> SlowNetworkClusterConfig {
+        SlowNetworkClusterConfig {
             members: 3,
             link,
             election_ms: 1_000,
@@ -38,7 +38,7 @@ impl RelayedClusterConfig {
 
 /// Running test cluster whose members reach each other through TCP relays that emulate slow network links. Dropping it
 /// kills the members.
-pub(crate) struct RelayedCluster {
+pub(crate) struct SlowNetworkCluster {
     /// Client address (`host:port`) of each member.
     addresses: Vec<String>,
     children: Vec<Child>,
@@ -46,10 +46,13 @@ pub(crate) struct RelayedCluster {
     directory: TempDir,
 }
 
-impl RelayedCluster {
+impl SlowNetworkCluster {
     /// Starts the members without waiting for them to become ready. `program` returns the command that runs the server
     /// binary.
-    pub(crate) fn start(program: fn() -> Command, setup: RelayedClusterConfig) -> RelayedCluster {
+    pub(crate) fn start(
+        program: fn() -> Command,
+        setup: SlowNetworkClusterConfig,
+    ) -> SlowNetworkCluster {
         let directory = TempDir::new().unwrap();
         let scheme = if setup.peer_tls { "https" } else { "http" };
         let url = |port: u16| format!("{scheme}://127.0.0.1:{port}");
@@ -86,7 +89,7 @@ impl RelayedCluster {
             let log = File::create(directory.path().join(format!("m{at}.log"))).unwrap();
             command.stdout(Stdio::null()).stderr(log).spawn().unwrap()
         };
-        RelayedCluster {
+        SlowNetworkCluster {
             children: (0..setup.members).map(start_member).collect(),
             addresses,
             _relays: relays,
@@ -135,7 +138,7 @@ impl RelayedCluster {
     }
 }
 
-impl Drop for RelayedCluster {
+impl Drop for SlowNetworkCluster {
     fn drop(&mut self) {
         for (at, child) in self.children.iter_mut().enumerate() {
             // Errors are ignored because the process may have exited already.

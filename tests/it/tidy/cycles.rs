@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// A Rust path, split at each `::`. If the path names a module, its segments start at the crate root.
 type RustPath = Vec<String>;
 
-struct ParsedFile {
+struct ParsedRustFile {
     path: String,
     /// Rust paths, such as `crate::a::B`, that the source file refers to. Paths in re-exports are not included.
     used_paths: BTreeSet<RustPath>,
@@ -21,7 +21,7 @@ struct ParsedFile {
 }
 
 /// The parsed source files of one crate. The map key is the module path of each file.
-struct ModuleTree(BTreeMap<RustPath, ParsedFile>);
+struct ModuleTree(BTreeMap<RustPath, ParsedRustFile>);
 
 impl ModuleTree {
     fn parse(folder: &str, sources: &[SourceFile]) -> ModuleTree {
@@ -36,7 +36,7 @@ impl ModuleTree {
                 .filter(|name| !["lib", "mod"].contains(name));
             (
                 names.map(ToOwned::to_owned).collect(),
-                ParsedFile::read(source),
+                ParsedRustFile::read(source),
             )
         });
         ModuleTree(files.collect())
@@ -72,7 +72,7 @@ impl ModuleTree {
 
     /// Returns a map from each module to the set of modules that it depends on.
     fn dependencies(&self) -> BTreeMap<RustPath, BTreeSet<RustPath>> {
-        let dependencies_of = |(module, file): (&RustPath, &ParsedFile)| {
+        let dependencies_of = |(module, file): (&RustPath, &ParsedRustFile)| {
             let targets = file
                 .used_paths
                 .iter()
@@ -142,12 +142,12 @@ fn edges_in_cycles(graph: &BTreeMap<RustPath, BTreeSet<RustPath>>) -> Vec<(RustP
         .collect()
 }
 
-impl ParsedFile {
-    fn read(source: &SourceFile) -> ParsedFile {
+impl ParsedRustFile {
+    fn read(source: &SourceFile) -> ParsedRustFile {
         let code = source.text.lines();
         let code = code.take_while(|line| *line != "mod tests {");
         let code: Vec<&str> = code.filter_map(|line| line.split("//").next()).collect();
-        let mut file = ParsedFile {
+        let mut file = ParsedRustFile {
             path: source.path.clone(),
             used_paths: BTreeSet::new(),
             imports: BTreeMap::new(),
@@ -248,7 +248,7 @@ fn folders_have_no_dependency_cycles() {
 
 /// Tests the code that detects dependency cycles, by running it on a made-up crate of four files.
 #[test]
-fn file_dependency_cycle_is_detected_through_every_kind_of_rust_path() {
+fn cycle_detector_follows_imports_and_inline_paths_between_files() {
     let check = |one: &str, other: &str, expected: bool| {
         let file = |path: &str, text: &str| SourceFile {
             path: path.to_owned(),
@@ -293,7 +293,7 @@ fn file_dependency_cycle_is_detected_through_every_kind_of_rust_path() {
 
 /// Two folders can depend on each other even if there is no cycle between individual files.
 #[test]
-fn folder_dependency_cycle_is_detected_at_any_depth() {
+fn cycle_detector_finds_folder_cycles_at_any_nesting_depth() {
     let check = |uses: &[(&str, &str)], expected: &[(&str, &str)]| {
         let files = [
             "mod", "a/mod", "a/one", "a/two", "b/mod", "b/one", "b/two", "c",

@@ -225,17 +225,17 @@ fn assert_layers(folder: &str, layers: &LayerTable) {
 }
 
 #[test]
-fn checker_modules_respect_layering() {
+fn history_checker_modules_import_only_their_allowed_dependencies() {
     assert_layers("sim/judge/src", JUDGE);
 }
 
 #[test]
-fn client_modules_respect_layering() {
+fn simulator_client_modules_import_only_their_allowed_dependencies() {
     assert_layers("sim/clients/src", CLIENTS);
 }
 
 #[test]
-fn server_modules_respect_layering() {
+fn server_modules_import_only_their_allowed_dependencies() {
     assert_layers("src", SERVER);
 }
 
@@ -263,7 +263,7 @@ fn architecture_document_lists_every_module() {
 }
 
 #[test]
-fn simulator_modules_respect_layering() {
+fn simulator_modules_import_only_their_allowed_dependencies() {
     assert_layers("sim/src", SIMULATOR);
     let unassigned = sources(&["sim/src"])
         .into_iter()

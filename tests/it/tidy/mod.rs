@@ -102,7 +102,7 @@ fn state_machine_uses_no_io_clock_or_concurrency() {
 }
 
 #[test]
-fn checker_does_not_depend_on_server_or_simulator() {
+fn history_checker_does_not_depend_on_server_or_simulator() {
     let words = [
         "gatehouse::",
         "gatehouse_sim",
@@ -183,7 +183,7 @@ fn errors_are_mapped_to_grpc_status_codes_in_only_one_file() {
 }
 
 #[test]
-fn protobuf_types_are_used_only_in_the_modules_allowed_to_use_them() {
+fn protobuf_types_are_used_only_in_an_allowlist_of_modules() {
     let except = [
         "src/api",
         "src/wire",
@@ -223,7 +223,7 @@ fn only_the_platform_module_uses_system_time_and_randomness() {
 }
 
 #[test]
-fn every_select_macro_is_biased_for_determinism() {
+fn every_select_macro_uses_biased_mode_so_that_runs_are_deterministic() {
     let mut found = Vec::new();
     for source in sources(&["src", "sim", "live"]) {
         let lines: Vec<&str> = source.text.lines().collect();
@@ -252,7 +252,7 @@ fn hash_maps_and_hash_sets_are_not_used() {
 }
 
 #[test]
-fn code_has_no_stubs_ignored_tests_or_todo_markers() {
+fn source_code_contains_no_stub_or_ignored_test_or_todo_marker() {
     let words = ["todo!(", "unimplemented!(", "#[ignore", "dbg!("];
     assert_none(
         "stubs, ignored tests and debug macros are not allowed",
@@ -288,7 +288,7 @@ fn every_file_starts_with_module_documentation() {
 }
 
 #[test]
-fn long_files_explain_their_length_in_header() {
+fn every_overlong_source_file_justifies_its_length_in_its_header_comment() {
     let found = sources(&["src", "sim", "live", "tests", "proto"])
         .into_iter()
         .filter(|source| {
@@ -309,7 +309,7 @@ fn header_explains_length(text: &str) -> bool {
 }
 
 #[test]
-fn modules_with_a_folder_use_mod_rs() {
+fn modules_that_have_their_own_folder_are_defined_in_mod_rs() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let found = sources(&["src", "sim", "live", "tests", "proto"])
         .into_iter()
@@ -366,7 +366,7 @@ fn secret_types_do_not_implement_display() {
 /// An exemption is a behaviour that the history checker deliberately tolerates. Each row of `docs/exemptions.md` must
 /// quote the sentence of the documentation that allows the behaviour.
 #[test]
-fn every_behaviour_the_checker_tolerates_is_backed_by_a_quote_from_the_docs() {
+fn every_checker_exemption_quotes_the_documentation_that_allows_it() {
     let docs = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs");
     let read = |name: &str| fs::read_to_string(docs.join(name)).expect("the document exists");
     let unwrapped = |text: &str| text.split_whitespace().collect::<Vec<_>>().join(" ");

@@ -30,7 +30,7 @@ fn v2_user_or_role_name_in_body_must_match_name_in_url() {
 }
 
 #[test]
-fn v2_user_update_without_changes_turns_null_roles_into_empty_list() {
+fn v2_empty_user_update_changes_roles_field_from_null_to_empty_list() {
     let servers = V2ServerPair::start();
     let (status, response) = put_user(&servers, json!({ "user": "u", "password": "pw" }));
     assert_eq!(
@@ -49,7 +49,7 @@ fn v2_user_update_without_changes_turns_null_roles_into_empty_list() {
 /// A list field in a v2 auth request can be missing, `null` or `[]`. Clients can tell these cases apart in the
 /// response, so the server must preserve the difference between `null` and `[]`.
 #[test]
-fn v2_null_and_empty_json_lists_are_returned_as_sent() {
+fn v2_auth_responses_preserve_the_difference_between_null_and_empty_lists() {
     let servers = V2ServerPair::start();
     let lists = [
         ("missing", None),
@@ -100,7 +100,7 @@ fn v2_null_and_empty_json_lists_are_returned_as_sent() {
 }
 
 #[test]
-fn granted_roles_are_added_to_existing_roles() {
+fn v2_granting_roles_to_a_user_keeps_its_existing_roles() {
     let servers = V2ServerPair::start();
     let roles = json!({ "user": "u", "password": "pw", "roles": ["role1"] });
     assert_eq!(put_user(&servers, roles).0, 200);
@@ -112,7 +112,7 @@ fn granted_roles_are_added_to_existing_roles() {
 }
 
 #[test]
-fn v2_granting_a_role_twice_or_revoking_an_ungranted_role_is_rejected() {
+fn v2_rejects_granting_a_role_twice_and_revoking_a_role_never_granted() {
     let servers = V2ServerPair::start();
     put_user(
         &servers,
@@ -143,7 +143,7 @@ fn v2_granting_a_role_twice_or_revoking_an_ungranted_role_is_rejected() {
 }
 
 #[test]
-fn empty_password_in_update_keeps_current_password() {
+fn v2_user_update_with_empty_password_keeps_the_current_password() {
     let servers = V2ServerPair::start();
     servers.set_up_auth(&[("u", &["/u"], &["/u"])]);
     let change = r#"{"user":"u","password":"","grant":["x"]}"#;
@@ -176,7 +176,7 @@ fn v2_key_patterns_are_granted_to_and_revoked_from_roles() {
 }
 
 #[test]
-fn v2_revoking_ungranted_key_pattern_fails_only_if_nothing_else_changes() {
+fn v2_revoke_fails_if_role_has_none_of_the_given_key_patterns() {
     let servers = V2ServerPair::start();
     let kv = json!({ "kv": { "read": ["/none"] } });
     let role = |body: Value| put(&servers, "roles", "r", body);
@@ -187,7 +187,7 @@ fn v2_revoking_ungranted_key_pattern_fails_only_if_nothing_else_changes() {
 }
 
 #[test]
-fn users_and_roles_are_listed_in_name_order() {
+fn v2_users_and_roles_are_listed_in_name_order() {
     let servers = V2ServerPair::start();
     assert_eq!(
         servers.send("GET /v2/auth/users", "").1,
@@ -218,7 +218,7 @@ fn users_and_roles_are_listed_in_name_order() {
 }
 
 #[test]
-fn root_reads_and_deletes_users_and_roles_while_auth_is_enabled() {
+fn v2_root_user_can_get_and_delete_users_and_roles() {
     let servers = V2ServerPair::start();
     servers.set_up_auth(&[("u", &["/u"], &[])]);
     let (_, response) = servers.send_as("root:pw", "GET /v2/auth/users/u", "");
@@ -309,7 +309,7 @@ fn v2_granting_write_permission_keeps_existing_read_permissions() {
 }
 
 #[test]
-fn v2_root_role_is_immutable_and_other_roles_cannot_be_created_twice() {
+fn v2_role_api_rejects_changes_to_root_role_and_duplicate_roles() {
     let servers = V2ServerPair::start();
     assert_eq!(
         put(&servers, "roles", "root", json!({ "role": "root" })).0,
@@ -359,7 +359,7 @@ fn v2_auth_enable_requires_root_user_and_creates_guest_role() {
 }
 
 #[test]
-fn invalid_json_body_is_rejected() {
+fn v2_auth_request_with_invalid_json_body_is_rejected() {
     let servers = V2ServerPair::start();
     for body in [
         "",
@@ -382,7 +382,7 @@ fn invalid_json_body_is_rejected() {
 }
 
 #[test]
-fn user_and_role_endpoints_require_administrator() {
+fn v2_user_and_role_endpoints_require_administrator() {
     let servers = V2ServerPair::start();
     servers.set_up_auth(&[("u", &["*"], &["*"])]);
     let denied = json!({ "message": "Insufficient credentials" });
@@ -408,7 +408,7 @@ fn user_and_role_endpoints_require_administrator() {
 }
 
 #[test]
-fn users_are_returned_with_permissions_of_their_roles() {
+fn v2_user_response_includes_the_permissions_of_the_users_roles() {
     let servers = V2ServerPair::start();
     put(&servers, "roles", "r", json!({ "role": "r" }));
     put_user(
@@ -425,7 +425,7 @@ fn users_are_returned_with_permissions_of_their_roles() {
 }
 
 #[test]
-fn v2_auth_api_rejects_unknown_user_role_path_or_method() {
+fn v2_auth_api_rejects_unknown_users_and_roles_and_paths_and_methods() {
     let servers = V2ServerPair::start();
     assert_eq!(servers.send("GET /v2/auth/users/nobody", "").0, 404);
     assert_eq!(servers.send("GET /v2/auth/roles/nothing", "").0, 404);
@@ -441,7 +441,7 @@ fn v2_auth_api_rejects_unknown_user_role_path_or_method() {
 }
 
 #[test]
-fn user_list_omits_roles_that_do_not_exist() {
+fn v2_user_list_omits_roles_that_do_not_exist() {
     let servers = V2ServerPair::start();
     put_user(
         &servers,
@@ -510,7 +510,7 @@ fn etcdctl_v2_manages_users_and_roles() {
 }
 
 #[test]
-fn json_field_names_are_case_insensitive() {
+fn v2_auth_api_treats_json_field_names_as_case_insensitive() {
     let servers = V2ServerPair::start();
     put_user(
         &servers,

@@ -22,7 +22,7 @@ const INVALID_REQUESTS: &[(&str, &str, &str, &str)] = &[
 ];
 
 #[test]
-fn invalid_input_returns_400_and_member_keeps_serving() {
+fn v2_invalid_input_returns_400_and_member_keeps_serving() {
     let cluster = GatehouseCluster::start(1, &["--enable-v2", "--bcrypt-cost=4"]);
     let address = cluster.members[0].address();
     let check = |request_line: &str, header: &str, body: &str, error: &str| {
@@ -99,7 +99,7 @@ fn v2_request_with_malformed_form_or_content_type_writes_nothing() {
 }
 
 #[test]
-fn non_canonical_path_redirects_to_canonical_path() {
+fn v2_non_canonical_url_path_redirects_to_the_canonical_path() {
     let servers = V2ServerPair::start();
     for path in [
         "/v2/keys//a",
@@ -129,7 +129,7 @@ fn non_canonical_path_redirects_to_canonical_path() {
 /// The name of a v2 key may contain bytes that are not valid UTF-8, such as Latin-1 letters. A JSON response shows such
 /// a byte as the replacement character U+FFFD.
 #[test]
-fn key_name_may_be_invalid_utf8() {
+fn v2_key_name_may_be_invalid_utf8() {
     let servers = V2ServerPair::start();
     servers.send_ok("PUT /v2/keys/d/m%fcller", "value=1");
     servers.send_ok("PUT /v2/keys/d/m%fdller", "value=2");
@@ -143,7 +143,7 @@ fn key_name_may_be_invalid_utf8() {
 
 /// The size limit for v2 request bodies is independent of `--max-request-bytes`, which applies only to the v3 API.
 #[test]
-fn request_body_is_limited_to_ten_mebibytes() {
+fn v2_request_body_is_limited_to_ten_mebibytes() {
     let cluster = GatehouseCluster::start(3, &["--enable-v2", "--max-request-bytes=2000"]);
     let address = cluster.members[0].address();
     let max_length = (10 << 20) - "value=".len();
@@ -165,7 +165,7 @@ fn request_body_is_limited_to_ten_mebibytes() {
 }
 
 #[test]
-fn v2_endpoints_return_404_without_enable_v2() {
+fn v2_endpoints_return_404_without_the_enable_v2_flag() {
     let cluster = GatehouseCluster::start(1, &[]);
     let address = cluster.members[0].address();
     for request_line in [
@@ -183,7 +183,7 @@ fn v2_endpoints_return_404_without_enable_v2() {
 }
 
 #[test]
-fn url_special_characters_are_allowed_in_key_names() {
+fn v2_key_names_may_contain_characters_that_are_special_in_urls() {
     let servers = V2ServerPair::start();
     for name in [
         "a%20b", "a+b", "a%2Fb", "%C3%BC", "a&b=c;d", "%25", "x:y", "~", "a%3Fb",
@@ -200,7 +200,7 @@ fn url_special_characters_are_allowed_in_key_names() {
 }
 
 #[test]
-fn invalid_or_unknown_path_is_rejected() {
+fn v2_request_with_invalid_or_unknown_path_is_rejected() {
     let servers = V2ServerPair::start();
     for (request_line, status) in [
         ("PUT /v2/keys/%zz", 400),
@@ -213,7 +213,7 @@ fn invalid_or_unknown_path_is_rejected() {
 }
 
 #[test]
-fn v2_internal_cluster_failure_returns_error_code_300() {
+fn v2_write_that_fails_inside_the_cluster_returns_error_code_300() {
     // A cluster at version 0.1 does not support v2 writes.
     let cluster = GatehouseCluster::start(1, &["--enable-v2", "--emulated-version=0.1"]);
     let address = cluster.members[0].address();

@@ -20,7 +20,7 @@ fn v2_request_with_invalid_index_parameter_is_rejected() {
 }
 
 #[test]
-fn invalid_ttl_is_rejected() {
+fn v2_invalid_ttl_is_rejected() {
     let servers = V2ServerPair::start();
     for ttl in ["foo", "-1", "1.5"] {
         let (status, response) = servers.send("PUT /v2/keys/a", &format!("value=1&ttl={ttl}"));
@@ -33,7 +33,7 @@ fn invalid_ttl_is_rejected() {
 }
 
 #[test]
-fn v2_boolean_options_accept_the_same_spellings_as_go_parse_bool() {
+fn v2_boolean_options_accept_the_same_spellings_as_golang_strconv() {
     let servers = V2ServerPair::start();
     servers.send_ok("PUT /v2/keys/a", "value=1");
     for name in [
@@ -118,7 +118,7 @@ fn v2_wait_parameter_is_allowed_only_on_get_requests() {
 }
 
 #[test]
-fn malformed_form_is_rejected_and_other_content_types_are_ignored() {
+fn v2_malformed_form_body_is_rejected_and_non_form_body_is_ignored() {
     let pair = V2ServerPair::start();
     for (headers, body) in [([FORM], "value=%zz"), (["Content-Type: ;"], "value=1")] {
         let responses = pair.send_without_comparing("PUT /v2/keys/a", &headers, body);
@@ -143,7 +143,7 @@ fn malformed_form_is_rejected_and_other_content_types_are_ignored() {
 }
 
 #[test]
-fn form_body_overrides_url_parameters() {
+fn v2_form_body_overrides_url_parameters() {
     let servers = V2ServerPair::start();
     let (_, response) = servers.send("PUT /v2/keys/a?value=url", "value=body&value=second");
     assert_eq!(response["node"]["value"], "body");
@@ -153,7 +153,7 @@ fn form_body_overrides_url_parameters() {
 }
 
 #[test]
-fn v2_key_with_empty_ttl_never_expires_and_with_zero_ttl_expires_at_once() {
+fn v2_empty_ttl_means_no_expiry_and_zero_ttl_means_immediate_expiry() {
     let servers = V2ServerPair::start();
     let (_, response) = servers.send("PUT /v2/keys/a", "value=1&ttl=");
     assert_eq!(response["node"]["ttl"], json!(null));
@@ -168,7 +168,7 @@ fn v2_key_with_empty_ttl_never_expires_and_with_zero_ttl_expires_at_once() {
 }
 
 #[test]
-fn v2_put_with_prev_exist_false_fails_on_existing_key_unlike_plain_put() {
+fn v2_put_with_prev_exist_false_fails_if_the_key_exists() {
     let servers = V2ServerPair::start();
     assert_eq!(
         servers.send("PUT /v2/keys/a", "value=1&prevExist=false").0,
@@ -185,7 +185,7 @@ fn v2_put_with_prev_exist_false_fails_on_existing_key_unlike_plain_put() {
 }
 
 #[test]
-fn v2_ttl_refresh_requires_a_ttl_and_must_not_have_a_value() {
+fn v2_ttl_refresh_request_must_have_a_ttl_and_no_value() {
     let servers = V2ServerPair::start();
     servers.send_ok("PUT /v2/keys/a", "value=1&ttl=100");
     let (status, response) = servers.send("PUT /v2/keys/a", "value=2&ttl=100&refresh=true");
@@ -204,7 +204,7 @@ fn v2_ttl_refresh_requires_a_ttl_and_must_not_have_a_value() {
 }
 
 #[test]
-fn unsupported_methods_return_405() {
+fn v2_unsupported_http_methods_return_405() {
     let servers = V2ServerPair::start();
     for method in ["CONNECT", "TRACE", "PATCH"] {
         assert_eq!(servers.send(&format!("{method} /v2/keys/a"), "").0, 405);
@@ -212,7 +212,7 @@ fn unsupported_methods_return_405() {
 }
 
 #[test]
-fn put_returns_201_for_new_key_and_200_for_existing_key() {
+fn v2_put_returns_201_for_new_key_and_200_for_existing_key() {
     let servers = V2ServerPair::start();
     let (status, response) = servers.send("PUT /v2/keys/a", "value=1");
     assert_eq!((status, &response["prevNode"]), (201, &json!(null)));
@@ -287,7 +287,7 @@ fn v2_compare_and_swap_checks_previous_index_value_or_both() {
 }
 
 #[test]
-fn deleting_directory_requires_dir_or_recursive_option() {
+fn v2_deleting_a_directory_requires_the_dir_or_recursive_option() {
     let servers = V2ServerPair::start();
     servers.send_ok("PUT /v2/keys/a", "value=1");
     let (status, response) = servers.send("DELETE /v2/keys/a", "");
@@ -304,7 +304,7 @@ fn deleting_directory_requires_dir_or_recursive_option() {
 }
 
 #[test]
-fn compare_and_delete_checks_index_and_value() {
+fn v2_compare_and_delete_checks_index_and_value() {
     let servers = V2ServerPair::start();
     servers.send_ok("PUT /v2/keys/a", "value=old");
     for (conditions, expected) in [

@@ -77,7 +77,7 @@ fn v2_recursive_request_requires_permission_with_wildcard_pattern() {
 /// Permission for the pattern `/app/*` allows requests for the directory `/app/`, such as the one that `etcdctl ls
 /// /app/` sends. It does not allow requests for `/app` without the trailing slash.
 #[test]
-fn v2_wildcard_permission_covers_its_directory_if_path_has_trailing_slash() {
+fn v2_wildcard_permission_covers_directory_path_that_ends_in_a_slash() {
     let servers = V2ServerPair::start();
     for key in ["app/x", "app/sub/y", "other"] {
         servers.send_ok(&format!("PUT /v2/keys/{key}"), "value=1");
@@ -126,7 +126,7 @@ fn v2_wildcard_permission_covers_its_directory_if_path_has_trailing_slash() {
 }
 
 #[test]
-fn root_has_all_permissions() {
+fn v2_root_user_has_all_permissions() {
     let servers = V2ServerPair::start();
     servers.set_up_auth(&[]);
     restrict_guests(&servers, &[]);
@@ -142,7 +142,7 @@ fn root_has_all_permissions() {
 }
 
 #[test]
-fn v2_exact_permission_matches_one_key_and_wildcard_matches_prefix() {
+fn v2_permission_matches_one_key_unless_its_pattern_has_a_wildcard() {
     let servers = V2ServerPair::start();
     for key in ["foo", "foobar", "dir/x"] {
         servers.send_ok(&format!("PUT /v2/keys/{key}"), "value=1");
@@ -165,7 +165,7 @@ fn v2_exact_permission_matches_one_key_and_wildcard_matches_prefix() {
 }
 
 #[test]
-fn wrong_credentials_are_denied_all_access() {
+fn v2_caller_with_wrong_credentials_is_denied_all_access() {
     let servers = V2ServerPair::start();
     servers.send_ok("PUT /v2/keys/foo", "value=1");
     servers.set_up_auth(&[("u", &["*"], &["*"])]);
@@ -184,7 +184,7 @@ fn wrong_credentials_are_denied_all_access() {
 }
 
 #[test]
-fn empty_user_name_is_rejected() {
+fn v2_credentials_with_empty_user_name_are_rejected() {
     let servers = V2ServerPair::start();
     servers.set_up_auth(&[]);
     for header in [basic_auth("", "pw"), basic_auth("", "")] {
@@ -194,7 +194,7 @@ fn empty_user_name_is_rejected() {
 }
 
 #[test]
-fn anonymous_caller_has_permissions_of_guest_role() {
+fn v2_anonymous_caller_has_permissions_of_guest_role() {
     let servers = V2ServerPair::start();
     for key in ["foo", "bar"] {
         servers.send_ok(&format!("PUT /v2/keys/{key}"), "value=1");
@@ -221,7 +221,7 @@ fn anonymous_caller_has_permissions_of_guest_role() {
 }
 
 #[test]
-fn permission_from_any_one_role_is_sufficient() {
+fn v2_request_is_allowed_if_any_role_of_the_user_permits_it() {
     let servers = V2ServerPair::start();
     servers.send_ok("PUT /v2/keys/foo", "value=1");
     servers.set_up_auth(&[("one", &["/x"], &[]), ("two", &["/foo"], &[])]);
@@ -237,7 +237,7 @@ fn permission_from_any_one_role_is_sufficient() {
 }
 
 #[test]
-fn malformed_authorization_header_is_not_treated_as_guest() {
+fn v2_request_with_malformed_authorization_header_gets_no_guest_access() {
     let servers = V2ServerPair::start();
     servers.send_ok("PUT /v2/keys/foo", "value=1");
     let headers = [
@@ -276,7 +276,7 @@ fn malformed_authorization_header_is_not_treated_as_guest() {
 }
 
 #[test]
-fn basic_auth_requires_exact_user_name_and_password() {
+fn v2_basic_auth_requires_exact_user_name_and_password() {
     let servers = V2ServerPair::start();
     servers.send_ok("PUT /v2/keys/foo", "value=1");
     servers.set_up_auth(&[("u", &["/foo"], &[])]);
@@ -301,7 +301,7 @@ fn basic_auth_requires_exact_user_name_and_password() {
 }
 
 #[test]
-fn member_discovery_and_stats_endpoints_need_no_credentials() {
+fn v2_member_discovery_and_stats_endpoints_need_no_credentials() {
     let servers = V2ServerPair::start();
     servers.set_up_auth(&[]);
     restrict_guests(&servers, &[]);
@@ -336,7 +336,7 @@ fn member_discovery_and_stats_endpoints_need_no_credentials() {
 /// A v2 user is identified by the common name (CN) of the client's own certificate. The CN of an issuer in the
 /// certificate chain does not identify a user.
 #[test]
-fn client_certificate_cn_identifies_v2_user() {
+fn v2_user_is_identified_by_common_name_of_client_certificate() {
     let certificate = format!("{TLS_DIR}/member.crt");
     let mut flags = tls_flags(Path::new(&certificate));
     flags.extend(["--enable-v2", "--bcrypt-cost=4"].map(ToOwned::to_owned));

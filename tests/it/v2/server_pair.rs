@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use std::thread;
 
 /// One server under test (Gatehouse or etcd), with the index that its v2 store had at the start of the test.
-struct V2Server {
+struct V2ServerUnderTest {
     name: &'static str,
     address: String,
     base_index: u64,
@@ -22,7 +22,7 @@ struct V2Server {
 /// A Gatehouse server and an etcd server that receive the same v2 API requests, so that a test can compare their
 /// responses. If etcd is not installed, only the Gatehouse server runs.
 pub(super) struct V2ServerPair {
-    servers: Vec<V2Server>,
+    servers: Vec<V2ServerUnderTest>,
     /// Server processes, which are killed on drop.
     _running: (GatehouseCluster, Option<EtcdCluster>),
 }
@@ -53,7 +53,7 @@ impl V2ServerPair {
             let first = http_request(&address, "PUT /v2/keys/first", &[], "").json();
             let base_index = first["node"]["modifiedIndex"].as_u64().unwrap() + 1;
             http_request(&address, "DELETE /v2/keys/first", &[], "");
-            V2Server {
+            V2ServerUnderTest {
                 name,
                 address,
                 base_index,
@@ -106,7 +106,7 @@ impl V2ServerPair {
         headers: &[&str],
         body: &str,
     ) -> (u16, Value) {
-        let response = |server: &V2Server| {
+        let response = |server: &V2ServerUnderTest| {
             let numbered = |text: &str| expand_indexes(text, server.base_index);
             // Index placeholders are expanded in the request line and the body, but not in headers.
             let response = http_request(
@@ -148,7 +148,7 @@ impl V2ServerPair {
         headers: &[&str],
         body: &str,
     ) -> Vec<(u16, Value)> {
-        let response = |server: &V2Server| {
+        let response = |server: &V2ServerUnderTest| {
             let response = http_request(&server.address, request_line, headers, body);
             let (status, _, body) = server.normalise(&response);
             (status, body)
@@ -197,7 +197,7 @@ fn expand_indexes(text: &str, base: u64) -> String {
     expanded
 }
 
-impl V2Server {
+impl V2ServerUnderTest {
     /// Returns the parts of a response that must be equal on Gatehouse and etcd: the status, the names of the relevant
     /// headers, and the body.
     ///

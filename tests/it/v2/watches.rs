@@ -65,7 +65,7 @@ fn v2_watch_with_wait_index_skips_earlier_changes() {
 }
 
 #[test]
-fn key_watch_fires_when_parent_directory_expires_or_is_deleted() {
+fn v2_watch_on_a_key_fires_when_its_directory_expires_or_is_deleted() {
     let servers = V2ServerPair::start();
     servers.send_ok("PUT /v2/keys/d", "dir=true&ttl=2");
     servers.send_ok("PUT /v2/keys/d/a", "value=1");
@@ -87,7 +87,7 @@ fn key_watch_fires_when_parent_directory_expires_or_is_deleted() {
 }
 
 #[test]
-fn v2_watch_from_index_older_than_event_history_returns_error_code_401() {
+fn v2_watch_from_an_index_no_longer_in_history_returns_error_code_401() {
     let servers = V2ServerPair::start();
     let address = servers.address();
     for number in 0..1001 {
@@ -105,7 +105,7 @@ fn v2_watch_from_index_older_than_event_history_returns_error_code_401() {
 }
 
 #[test]
-fn streaming_watch_sends_one_line_per_change() {
+fn v2_streaming_watch_sends_one_line_per_change() {
     let servers = V2ServerPair::start();
     let address = servers.address().to_owned();
     let what = "/v2/keys/d?wait=true&stream=true&recursive=true";

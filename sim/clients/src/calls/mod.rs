@@ -21,7 +21,7 @@ mod request;
 mod v2;
 mod watch;
 
-use election_revisions::ElectionRevisions;
+use election_revisions::LeaderKeyRevisions;
 pub use outcome::code_name;
 
 use crate::environment::ClientEnvironment;
@@ -87,7 +87,7 @@ pub struct RecordingClient {
     /// The CN of the client's certificate.
     certificate: Option<String>,
     channels: BTreeMap<u64, Channel>,
-    election_revisions: ElectionRevisions,
+    election_revisions: LeaderKeyRevisions,
     /// Highest number of calls that this client has had in flight at once. The history records concurrent calls under
     /// separate client names, so this is also the number of names that the client has used.
     max_concurrent_calls: u64,
@@ -114,7 +114,7 @@ impl RecordingClient {
             environment: Arc::clone(environment),
             certificate: certificate.map(ToOwned::to_owned),
             channels: BTreeMap::new(),
-            election_revisions: ElectionRevisions::default(),
+            election_revisions: LeaderKeyRevisions::default(),
             max_concurrent_calls: 1,
         }
     }

@@ -10,7 +10,7 @@ use crate::rng::{Rng, RngPurpose};
 /// which is seeded with the part's discriminant. The discriminants must not change, because the same seed would then
 /// produce a different plan.
 #[derive(Clone, Copy)]
-pub(super) enum PlanPart {
+pub(super) enum GeneratedPlanPart {
     Config = 1,
     InitialState = 2,
     Clients = 3,
@@ -40,7 +40,7 @@ pub(super) enum PlanPart {
     Costs = 40,
 }
 
-pub(super) fn part_rng(profile: FuzzProfile, seed: u64, part: PlanPart) -> Rng {
+pub(super) fn part_rng(profile: FuzzProfile, seed: u64, part: GeneratedPlanPart) -> Rng {
     Rng::new(seed, RngPurpose::Plan(profile as u64 * 100 + part as u64))
 }
 

@@ -2,8 +2,8 @@
 //! their token on various members, use another client's token, or send no token.
 
 use super::calls::admin::{AdminCallGenerator, any_password};
-use super::calls::key_value::DataCallGenerator;
-use super::initial_state::{InitialState, ORDINARY_USERS};
+use super::calls::key_value::KeyValueCallGenerator;
+use super::initial_state::{InitialKeysAndPermissions, ORDINARY_USERS};
 use super::ops::password;
 use super::steps::{ANY_MEMBER, LEADER, after, after_pause, new_client};
 use crate::plan::{
@@ -46,12 +46,12 @@ const BEHAVIOURS: [ClientBehaviour; 8] = [
 ];
 
 pub(super) fn clients(
-    initial_state: &InitialState,
+    initial_state: &InitialKeysAndPermissions,
     cluster: &ClusterSpec,
     rng: &mut Rng,
 ) -> Vec<ClientSpec> {
     let admin_calls = AdminCallGenerator::new(rng);
-    let mut data_calls = DataCallGenerator::new(rng);
+    let mut data_calls = KeyValueCallGenerator::new(rng);
     let calls = (&admin_calls, &mut data_calls);
     let mut clients = vec![admin_client(
         "admin",
@@ -90,7 +90,7 @@ pub(super) fn clients(
 
 /// Returns the minimum activity that a run must show for its result to be meaningful. At least one call must be
 /// allowed. If the set-up enables auth, at least one login must also succeed.
-pub(super) fn expect(initial_state: &InitialState) -> RunExpectations {
+pub(super) fn expect(initial_state: &InitialKeysAndPermissions) -> RunExpectations {
     RunExpectations {
         logins_ok: u64::from(initial_state.auth_on),
         allowed: 1,
@@ -124,9 +124,9 @@ fn login(user: &str, password: Text, pause: RandomRange) -> PlanStep {
 fn admin_client(
     name: &str,
     user: &str,
-    initial_state: &InitialState,
+    initial_state: &InitialKeysAndPermissions,
     cluster: &ClusterSpec,
-    (calls, data): (&AdminCallGenerator, &mut DataCallGenerator),
+    (calls, data): (&AdminCallGenerator, &mut KeyValueCallGenerator),
     rng: &mut Rng,
 ) -> ClientSpec {
     let mut steps = Vec::new();
@@ -175,7 +175,11 @@ fn admin_client(
     }
 }
 
-fn alice_client(cluster: &ClusterSpec, calls: &mut DataCallGenerator, rng: &mut Rng) -> ClientSpec {
+fn alice_client(
+    cluster: &ClusterSpec,
+    calls: &mut KeyValueCallGenerator,
+    rng: &mut Rng,
+) -> ClientSpec {
     let mut first = login("alice", "alice-1".into(), RandomRange { low: 0, high: 200 });
     first.when.label = Some("alice-in".to_owned());
     let mut steps = vec![first];
@@ -194,7 +198,7 @@ fn ordinary_client(
     name: &str,
     behaviour: ClientBehaviour,
     cluster: &ClusterSpec,
-    calls: &mut DataCallGenerator,
+    calls: &mut KeyValueCallGenerator,
     rng: &mut Rng,
 ) -> ClientSpec {
     let user = match behaviour {
@@ -224,7 +228,11 @@ fn ordinary_client(
     }
 }
 
-fn one_call(behaviour: ClientBehaviour, calls: &mut DataCallGenerator, rng: &mut Rng) -> PlanStep {
+fn one_call(
+    behaviour: ClientBehaviour,
+    calls: &mut KeyValueCallGenerator,
+    rng: &mut Rng,
+) -> PlanStep {
     let op = match behaviour {
         ClientBehaviour::Unauthorised => calls.put(rng),
         ClientBehaviour::SerializableReads => match calls.generate(rng) {

@@ -5,7 +5,7 @@
 use super::choices::WeightedChoices;
 use super::faults::nemesis::Nemesis;
 use super::focused_builder::FocusedPlanBuilder;
-use super::initial_state::InitialState;
+use super::initial_state::InitialKeysAndPermissions;
 use super::profile::FuzzProfile;
 use super::topics::{
     auth, jwt, keys, leases, locks, maintenance, pollers, stale_reads, tokens, watches,
@@ -62,7 +62,7 @@ pub(super) fn plan(profile: FuzzProfile, mut plan: Plan, rng: &mut Rng) -> Plan 
         WorkloadTopic::Watches if rng.chance(0.25) => Nemesis::Snapshot,
         _ => Nemesis::choose(profile, rng),
     };
-    let mut initial_state = InitialState::generate(rng);
+    let mut initial_state = InitialKeysAndPermissions::generate(rng);
     initial_state.auth_on = true;
     plan.setup = initial_state.setup();
     plan.network.latency_ms = RandomRange { low: 1, high: 5 };

@@ -46,7 +46,7 @@ pub(super) const LEASES: [i64; 3] = [1, 2, 3];
 pub(super) const PASSWORDS_PER_USER: u64 = 2;
 
 /// The permissions, role assignments and keys that exist when the clients start.
-pub(super) struct InitialState {
+pub(super) struct InitialKeysAndPermissions {
     grants: Vec<(&'static str, Grant)>,
     user_roles: Vec<(&'static str, &'static str)>,
     keys: Vec<&'static str>,
@@ -54,8 +54,8 @@ pub(super) struct InitialState {
     pub(super) auth_on: bool,
 }
 
-impl InitialState {
-    pub(super) fn generate(rng: &mut Rng) -> InitialState {
+impl InitialKeysAndPermissions {
+    pub(super) fn generate(rng: &mut Rng) -> InitialKeysAndPermissions {
         let mut grants = Vec::new();
         for role in ROLES {
             for _ in 0..rng.between(0, 2) {
@@ -77,7 +77,7 @@ impl InitialState {
                 }
             }
         }
-        InitialState {
+        InitialKeysAndPermissions {
             grants,
             user_roles: roles_of,
             keys: KEYS.into_iter().filter(|_| rng.chance(0.5)).collect(),

@@ -33,7 +33,7 @@ pub use live::{for_real_members, live_plan};
 pub use profile::FuzzProfile;
 
 use crate::plan::{ClusterSpec, NetworkSpec, Plan};
-use base::{PlanPart, empty_plan, liveness, part_rng};
+use base::{GeneratedPlanPart, empty_plan, liveness, part_rng};
 use broad::{broad_plan, v2_plan};
 use topics::pollers;
 
@@ -41,8 +41,8 @@ pub use crate::deprecated::fuzz::*;
 
 /// Generates the plan for `profile` and `seed`. The result passes [`Plan::check`].
 pub fn plan(profile: FuzzProfile, seed: u64) -> Plan {
-    let rng = &mut part_rng(profile, seed, PlanPart::Costs);
-    if costs::is_cost_plan(profile, rng) {
+    let rng = &mut part_rng(profile, seed, GeneratedPlanPart::Costs);
+    if costs::is_slow_cluster_plan(profile, rng) {
         let base_plan = empty_plan(
             profile,
             seed,
@@ -63,19 +63,19 @@ fn plan_without_costs(profile: FuzzProfile, seed: u64) -> Plan {
     let mut plan = v3_plan(profile, seed);
     transports::vary(
         &mut plan.clients,
-        &mut part_rng(profile, seed, PlanPart::Transports),
+        &mut part_rng(profile, seed, GeneratedPlanPart::Transports),
     );
     plan
 }
 
 fn v3_plan(profile: FuzzProfile, seed: u64) -> Plan {
-    let rng = &mut part_rng(profile, seed, PlanPart::Focus);
+    let rng = &mut part_rng(profile, seed, GeneratedPlanPart::Focus);
     if !rng.chance(FOCUSED_SHARE) {
         let mut plan = broad_plan(profile, seed);
         pollers::add_broad(
             &mut plan.clients,
             &plan.cluster,
-            &mut part_rng(profile, seed, PlanPart::Pollers),
+            &mut part_rng(profile, seed, GeneratedPlanPart::Pollers),
         );
         return plan;
     }

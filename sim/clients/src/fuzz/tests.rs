@@ -20,7 +20,7 @@ fn generated_plans_are_valid_and_round_trip_through_toml() {
 }
 
 #[test]
-fn plans_require_an_allowed_call_unless_their_only_jwt_signer_is_lost() {
+fn plans_expect_a_successful_call_unless_no_member_can_sign_jwts() {
     let is_exempt = |seed: &u64| broad_plan(FuzzProfile::Jwt, *seed).expect.allowed == 0;
     let exempt: Vec<u64> = SEEDS.filter(is_exempt).collect();
     assert!((1..100).contains(&exempt.len()), "{exempt:?}");
@@ -32,7 +32,7 @@ fn plans_require_an_allowed_call_unless_their_only_jwt_signer_is_lost() {
 }
 
 #[test]
-fn plans_are_deterministic_and_differ_between_seeds() {
+fn same_seed_gives_same_plan_and_different_seeds_give_different_plans() {
     for profile in FuzzProfile::ALL {
         let texts: BTreeSet<String> = SEEDS
             .map(|seed| {
@@ -118,10 +118,10 @@ fn kind(kind: &FaultKind) -> String {
 }
 
 #[test]
-fn fault_free_slow_cluster_plans_count_as_healthy() {
+fn generated_slow_clusters_without_faults_count_as_healthy() {
     let is_about_costs = |seed: &u64| {
-        let rng = &mut part_rng(FuzzProfile::Default, *seed, PlanPart::Costs);
-        costs::is_cost_plan(FuzzProfile::Default, rng)
+        let rng = &mut part_rng(FuzzProfile::Default, *seed, GeneratedPlanPart::Costs);
+        costs::is_slow_cluster_plan(FuzzProfile::Default, rng)
     };
     let seeds = SEEDS.filter(is_about_costs);
     let plans = seeds.map(|seed| plan(FuzzProfile::Default, seed));

@@ -215,12 +215,12 @@ pub struct ExpectedBug {
 )]
 enum ExpectedBugRepr {
     Slug(String),
-    By(ExpectedBugTable),
+    By(ExpectedBugTomlTable),
 }
 
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct ExpectedBugTable {
+struct ExpectedBugTomlTable {
     bug: String,
     by: Vec<String>,
 }
@@ -232,7 +232,7 @@ impl From<ExpectedBugRepr> for ExpectedBug {
                 bug,
                 by: Vec::new(),
             },
-            ExpectedBugRepr::By(ExpectedBugTable { bug, by }) => ExpectedBug { bug, by },
+            ExpectedBugRepr::By(ExpectedBugTomlTable { bug, by }) => ExpectedBug { bug, by },
         }
     }
 }
@@ -243,7 +243,7 @@ impl From<ExpectedBug> for ExpectedBugRepr {
         if by.is_empty() {
             ExpectedBugRepr::Slug(bug)
         } else {
-            ExpectedBugRepr::By(ExpectedBugTable { bug, by })
+            ExpectedBugRepr::By(ExpectedBugTomlTable { bug, by })
         }
     }
 }

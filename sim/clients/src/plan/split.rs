@@ -15,7 +15,7 @@ where
     Own: DeserializeOwned,
     Rest: DeserializeOwned,
 {
-    deserializer.deserialize_map(SplitVisitor {
+    deserializer.deserialize_map(SplitTableVisitor {
         own,
         types: PhantomData,
     })
@@ -23,12 +23,14 @@ where
 
 /// The serde visitor with which the function `split` deserialises one TOML table into two types. The visitor does all
 /// its work inside `visit_map`, because only errors raised there get the line number of the table.
-struct SplitVisitor<Own, Rest> {
+struct SplitTableVisitor<Own, Rest> {
     own: &'static [&'static str],
     types: PhantomData<(Own, Rest)>,
 }
 
-impl<'de, Own: DeserializeOwned, Rest: DeserializeOwned> Visitor<'de> for SplitVisitor<Own, Rest> {
+impl<'de, Own: DeserializeOwned, Rest: DeserializeOwned> Visitor<'de>
+    for SplitTableVisitor<Own, Rest>
+{
     type Value = (Own, Rest);
 
     fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {

@@ -68,7 +68,7 @@ mod tests {
     }
 
     #[test]
-    fn planted_bug_names_resolve_and_a_typo_gets_a_suggestion() {
+    fn listed_bug_names_are_valid_and_a_misspelt_name_gets_a_suggestion() {
         let names = bug_names();
         assert!(names.iter().all(|name| !Bug::named(name).is_empty()));
         assert!(names.contains(&"authn-changepw-toctou"));

@@ -6,7 +6,7 @@ use std::fmt::Write as _;
 
 /// Parameters that set the size and the contents of a generated history.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct HistoryParams {
+pub(crate) struct HistoryGeneratorParams {
     pub(crate) clients: u64,
     pub(crate) calls: u64,
     pub(crate) keys: u64,
@@ -36,29 +36,29 @@ struct CallInProgress {
 }
 
 /// The next action of a client in a generated history: it sends a call, the call takes effect, or the call returns.
-enum ClientStep {
+enum NextClientAction {
     Invoke,
     TakeEffect(CallInProgress),
     Return(CallInProgress),
 }
 
 /// Generates a history in Jepsen's EDN format, one event per line.
-pub(crate) fn history(seed: u64, size: HistoryParams) -> String {
+pub(crate) fn history(seed: u64, size: HistoryGeneratorParams) -> String {
     let mut rng = Xorshift(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1);
     let mut text = String::new();
     let (mut store, mut before): (BTreeMap<u64, String>, BTreeMap<u64, String>) =
         Default::default();
     // Pending steps by time and client. A client that loses a response continues under a new id.
-    let mut next: BTreeMap<(u64, u64), ClientStep> = BTreeMap::new();
+    let mut next: BTreeMap<(u64, u64), NextClientAction> = BTreeMap::new();
     for client in 0..size.clients {
-        next.insert((rng.below(100), client), ClientStep::Invoke);
+        next.insert((rng.below(100), client), NextClientAction::Invoke);
     }
     let (mut calls, mut next_client, mut is_wrong) = (0, size.clients, size.is_wrong);
     while let Some(((time, client), step)) = next.pop_first() {
         let later = time + 1 + rng.below(100);
         match step {
-            ClientStep::Invoke if calls == size.calls => {}
-            ClientStep::Invoke => {
+            NextClientAction::Invoke if calls == size.calls => {}
+            NextClientAction::Invoke => {
                 let function = match rng.below(4) {
                     0 => "put",
                     1 => "append",
@@ -77,9 +77,9 @@ pub(crate) fn history(seed: u64, size: HistoryParams) -> String {
                     value,
                 };
                 write_event(&mut text, client, "invoke", &call);
-                next.insert((later, client), ClientStep::TakeEffect(call));
+                next.insert((later, client), NextClientAction::TakeEffect(call));
             }
-            ClientStep::TakeEffect(mut call) => {
+            NextClientAction::TakeEffect(mut call) => {
                 let current = store.entry(call.key).or_default();
                 match call.function {
                     "put" => {
@@ -95,13 +95,13 @@ pub(crate) fn history(seed: u64, size: HistoryParams) -> String {
                         None
                     }
                 };
-                next.insert((later, client), ClientStep::Return(call));
+                next.insert((later, client), NextClientAction::Return(call));
             }
-            ClientStep::Return(_) if rng.below(100) < size.lost => {
-                next.insert((later, next_client), ClientStep::Invoke);
+            NextClientAction::Return(_) if rng.below(100) < size.lost => {
+                next.insert((later, next_client), NextClientAction::Invoke);
                 next_client += 1;
             }
-            ClientStep::Return(mut call) => {
+            NextClientAction::Return(mut call) => {
                 if is_wrong && call.function == "get" && calls > size.calls * 9 / 10 {
                     call.value = format!(
                         "{}x",
@@ -112,7 +112,7 @@ pub(crate) fn history(seed: u64, size: HistoryParams) -> String {
                     is_wrong = false;
                 }
                 write_event(&mut text, client, "ok", &call);
-                next.insert((later, client), ClientStep::Invoke);
+                next.insert((later, client), NextClientAction::Invoke);
             }
         }
     }

@@ -57,7 +57,7 @@ const HEAL: &str = "heal";
 /// The time intervals of a run in which the cluster was unstable because of a fault, a restart, a leader change or a
 /// missing leader.
 #[derive(Debug, Default)]
-pub(super) struct UnstablePeriods {
+pub(super) struct ClusterInstabilityPeriods {
     /// The intervals in which the cluster was unstable, as `(start, end)` in microseconds, sorted by start. If an
     /// interval ends before an earlier one does, its `end` is raised to that earlier interval's end. The ends are
     /// therefore sorted too.
@@ -66,11 +66,11 @@ pub(super) struct UnstablePeriods {
     end_us: u64,
 }
 
-impl UnstablePeriods {
+impl ClusterInstabilityPeriods {
     /// Finds the intervals of `history` in which the cluster was unstable.
-    pub(super) fn of(history: &History) -> UnstablePeriods {
-        let mut disturbances = UnstablePeriods::default();
-        let mut state = StabilityTracker::default();
+    pub(super) fn of(history: &History) -> ClusterInstabilityPeriods {
+        let mut disturbances = ClusterInstabilityPeriods::default();
+        let mut state = ClusterStabilityTracker::default();
         // A new cluster has no leader, so it starts out disturbed.
         let mut disturbed_since = Some(0);
         for Event { at_us, what } in &history.events {
@@ -127,7 +127,7 @@ impl UnstablePeriods {
 
 /// Tracks the current leaders and the active faults during a scan of a history's events.
 #[derive(Debug, Default)]
-struct StabilityTracker {
+struct ClusterStabilityTracker {
     leaders: BTreeSet<u64>,
     /// Number of active faults, keyed by the kind of fault and the members that it affects. The kind is a number. The
     /// entries of [`FAULT_PREFIXES`] are numbered first, and those of [`DISK_FAULT_TEXTS`] follow.
@@ -137,7 +137,7 @@ struct StabilityTracker {
     unknown: bool,
 }
 
-impl StabilityTracker {
+impl ClusterStabilityTracker {
     fn is_stable(&self) -> bool {
         !self.leaders.is_empty() && self.faults.is_empty() && !self.unknown
     }
@@ -270,7 +270,7 @@ mod tests {
             header: crate::record::Header::default(),
             events: events.collect(),
         };
-        let disturbances = UnstablePeriods::of(&history);
+        let disturbances = ClusterInstabilityPeriods::of(&history);
         let actual: Vec<bool> = (1..)
             .zip(expected)
             .map(|(second, _)| {
@@ -306,7 +306,7 @@ mod tests {
     }
 
     #[test]
-    fn fault_ends_only_with_its_own_end_event_or_when_all_are_healed() {
+    fn fault_stays_active_until_its_own_end_event_or_a_heal_event() {
         check(&[fault("clock of n2 runs 50 ppm fast")], &[false]);
         let events = [
             fault("kill n2"),
@@ -355,7 +355,7 @@ mod tests {
         };
         let events = [(5, leads), (9, What::Healed), (20, fault("kill n1"))];
         let events = events.map(|(at_us, what)| Event { at_us, what });
-        let disturbances = UnstablePeriods::of(&History {
+        let disturbances = ClusterInstabilityPeriods::of(&History {
             header: crate::record::Header::default(),
             events: events.to_vec(),
         });

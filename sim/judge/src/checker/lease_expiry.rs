@@ -4,7 +4,7 @@
 //! it must not outlive its TTL either (P17). A leader change or a restart may reset the timer. A lease must not expire
 //! if a renewal was sent in time to a stable cluster (P21).
 
-use super::disturbances::{SLACK_US, UnstablePeriods};
+use super::disturbances::{ClusterInstabilityPeriods, SLACK_US};
 use super::evidence::{AgreedLogEntry, ClientCall, EventPosition, IndexedHistory, describe};
 use super::findings::{CheckFindings, PropertyViolation};
 use super::pass::ReplayState;
@@ -30,7 +30,7 @@ pub(super) fn check(pass: &ReplayState<'_>, findings: &mut CheckFindings) {
         history, run, log, ..
     } = pass.evidence;
     let mut tracker = LeaseTracker {
-        disturbances: UnstablePeriods::of(history),
+        disturbances: ClusterInstabilityPeriods::of(history),
         rules: pass.evidence.token_rules(),
         leases: BTreeMap::new(),
         violations: Vec::new(),
@@ -89,7 +89,7 @@ impl TrackedLease<'_, '_> {
 /// Tracks the live leases while the checker goes through the raft log. It records a violation for each lease that
 /// expires too early or too late.
 struct LeaseTracker<'r, 'h> {
-    disturbances: UnstablePeriods,
+    disturbances: ClusterInstabilityPeriods,
     rules: TokenRules,
     leases: BTreeMap<i64, TrackedLease<'r, 'h>>,
     violations: Vec<PropertyViolation>,

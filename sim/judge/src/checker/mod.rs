@@ -50,19 +50,19 @@ pub(crate) use statistics::{CallCounts, count};
 
 use crate::record::History;
 use crate::verdict::{Verdict, VerdictKind};
-use evidence::{IndexedHistory, RunCalls};
+use evidence::{ClientCallTable, IndexedHistory};
 use findings::CheckFindings;
-use observers::ElectionObserverChecker;
+use observers::ElectionObserveRpcChecker;
 use queues::LockQueueChecker;
-use rejections::RejectionChecker;
-use view_reads::ReadViewChecker;
+use rejections::RejectedCallChecker;
+use view_reads::ReadResponseChecker;
 use watches::WatchChecker;
 
 /// A history that has passed validation, together with the calls that were assembled from its events. It is ready to be
 /// checked.
 pub(crate) struct ParsedHistory<'h> {
     history: &'h History,
-    run: RunCalls<'h>,
+    run: ClientCallTable<'h>,
 }
 
 impl<'h> ParsedHistory<'h> {
@@ -71,7 +71,7 @@ impl<'h> ParsedHistory<'h> {
     /// # Errors
     /// Returns an `Undecided` verdict if the history is inconsistent or incomplete.
     pub(crate) fn parse(history: &'h History) -> Result<ParsedHistory<'h>, Verdict> {
-        match RunCalls::read(history) {
+        match ClientCallTable::read(history) {
             Ok(run) => Ok(ParsedHistory { history, run }),
             Err(defect) => Err(findings::undecided(defect, Vec::new())),
         }
@@ -82,11 +82,11 @@ impl<'h> ParsedHistory<'h> {
     pub(crate) fn check(&self) -> (Verdict, Staleness) {
         let mut findings = CheckFindings::default();
         let evidence = IndexedHistory::gather(self.history, &self.run, &mut findings);
-        let mut rejections = RejectionChecker::of(&evidence, &mut findings);
-        let mut view_reads = ReadViewChecker::of(&evidence, &mut findings);
+        let mut rejections = RejectedCallChecker::of(&evidence, &mut findings);
+        let mut view_reads = ReadResponseChecker::of(&evidence, &mut findings);
         let mut watches = WatchChecker::of(&evidence);
         let mut queues = LockQueueChecker::of(&evidence);
-        let mut observers = ElectionObserverChecker::of(&evidence);
+        let mut observers = ElectionObserveRpcChecker::of(&evidence);
         let pass = replay::replay(&evidence, &mut findings, |pass, indices, findings| {
             view_reads.visit_state(pass, indices.clone(), findings);
             rejections.visit_state(pass, indices.clone(), findings);

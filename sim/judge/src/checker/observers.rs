@@ -11,14 +11,14 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
 /// Checks the responses to the Observe RPC of etcd's Election service. The check runs while the raft log is replayed.
-pub(super) struct ElectionObserverChecker {
+pub(super) struct ElectionObserveRpcChecker {
     /// Call numbers of the Observe calls to etcd's Election service. The map's key is the log index at which the member
     /// accepted the call.
     by_start_index: BTreeMap<u64, Vec<u64>>,
-    open: Vec<ElectionObserver>,
+    open: Vec<TrackedElectionObserveRpc>,
 }
 
-struct ElectionObserver {
+struct TrackedElectionObserveRpc {
     call: u64,
     watcher: WatcherIdentity,
     /// The responses that this Observe call should receive, in order. Each response is the key-value pair of the
@@ -29,15 +29,15 @@ struct ElectionObserver {
     permitted_len: usize,
 }
 
-impl ElectionObserverChecker {
-    pub(super) fn of(evidence: &IndexedHistory<'_>) -> ElectionObserverChecker {
+impl ElectionObserveRpcChecker {
+    pub(super) fn of(evidence: &IndexedHistory<'_>) -> ElectionObserveRpcChecker {
         let mut opening: BTreeMap<u64, Vec<u64>> = BTreeMap::new();
         for call in evidence.run.calls.values().filter(|call| call.is_ok()) {
             if let (Op::Observe { .. }, Some(served)) = (call.op, call.served) {
                 opening.entry(served.index).or_default().push(call.number);
             }
         }
-        ElectionObserverChecker {
+        ElectionObserveRpcChecker {
             by_start_index: opening,
             open: Vec::new(),
         }
@@ -52,7 +52,7 @@ impl ElectionObserverChecker {
             .range(indices)
             .flat_map(|(_, calls)| calls)
         {
-            self.open.push(ElectionObserver {
+            self.open.push(TrackedElectionObserveRpc {
                 call: *number,
                 watcher: pass.model.watcher(pass.evidence.run.call(*number).caller()),
                 leaders: Vec::new(),
@@ -95,7 +95,7 @@ impl ElectionObserverChecker {
     }
 }
 
-impl ElectionObserver {
+impl TrackedElectionObserveRpc {
     fn find_violation(
         &self,
         call: &ClientCall<'_>,

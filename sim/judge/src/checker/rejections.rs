@@ -18,7 +18,7 @@ use std::ops::RangeInclusive;
 /// member recorded no index, or the recorded index cannot be trusted. Each error must be correct in at least one state
 /// that the call may have seen.
 #[derive(Default)]
-pub(super) struct RejectionChecker {
+pub(super) struct RejectedCallChecker {
     refusals: BTreeMap<u64, Refusal>,
     /// Call numbers of the rejected calls. The map's key is the lowest log index whose state the call may have seen.
     by_first_index: BTreeMap<u64, Vec<u64>>,
@@ -34,14 +34,14 @@ pub(super) struct RejectionChecker {
     last_checked: (u64, u64),
 }
 
-impl RejectionChecker {
+impl RejectedCallChecker {
     /// Creates the checker, and collects the history's rejected calls. If a call failed with an error message that the
     /// reference model does not know, the function reports to `findings` that the call cannot be checked.
     pub(super) fn of(
         evidence: &IndexedHistory<'_>,
         findings: &mut CheckFindings,
-    ) -> RejectionChecker {
-        let mut checker = RejectionChecker::default();
+    ) -> RejectedCallChecker {
+        let mut checker = RejectedCallChecker::default();
         for call in evidence.run.calls.values() {
             let Some((end, Outcome::Refused { code, message })) = call.known_outcome() else {
                 continue;

@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 
 /// Inclusive range of log indices that a serializable read may have been served from.
 #[derive(Clone, Copy, Debug, Default)]
-struct CandidateIndexRange {
+struct CandidateLogIndexRange {
     /// Lowest log index from which the read may have been served. It is the larger of two values. The first is the
     /// highest index that the member had served before the read was sent. The second is the applied index that the
     /// member had on disk when it started.
@@ -68,13 +68,13 @@ pub(super) fn recheck(
 fn ranges(
     evidence: &IndexedHistory<'_>,
     mismatches: &BTreeMap<u64, PropertyViolation>,
-) -> BTreeMap<u64, CandidateIndexRange> {
+) -> BTreeMap<u64, CandidateLogIndexRange> {
     let range = |number: &u64| {
         let call = evidence.run.call(*number);
         let stored = call.served.map_or(0, |served| served.start_index);
         let low = evidence.bounds.of_call(*number).floor.max(stored);
         let high = evidence.applied_indices.max_during(call).max(low);
-        (*number, CandidateIndexRange { low, high })
+        (*number, CandidateLogIndexRange { low, high })
     };
     mismatches.keys().map(range).collect()
 }
@@ -86,7 +86,7 @@ fn ranges(
 /// response. The second is the first log index that the replay did not reach.
 fn find_matching_indices(
     evidence: &IndexedHistory<'_>,
-    ranges: &BTreeMap<u64, CandidateIndexRange>,
+    ranges: &BTreeMap<u64, CandidateLogIndexRange>,
 ) -> (BTreeMap<u64, u64>, u64) {
     // The first replay has already reported any problem with the log.
     let mut discarded = CheckFindings::default();

@@ -4,7 +4,7 @@
 //! and an unused token must expire (P17). All limits allow for clock drift. The deadlines do not apply while the
 //! cluster is unstable, for example during a fault.
 
-use super::disturbances::{SLACK_US, UnstablePeriods};
+use super::disturbances::{ClusterInstabilityPeriods, SLACK_US};
 use super::evidence::{AgreedLogEntry, ClientCall, EventPosition, IndexedHistory, describe};
 use super::findings::{CheckFindings, PropertyViolation};
 use super::pass::{ReplayState, TokenUse};
@@ -95,7 +95,7 @@ pub(super) fn check<'u>(
     findings: &mut CheckFindings,
 ) {
     let timeline = TokenTimeline {
-        disturbances: UnstablePeriods::of(pass.evidence.history),
+        disturbances: ClusterInstabilityPeriods::of(pass.evidence.history),
         limits: TokenTimeLimits::of(pass.evidence.token_rules()),
         refreshes: refresh_times(pass),
         presented: presentation_times(pass.evidence),
@@ -112,7 +112,7 @@ pub(super) fn check<'u>(
 
 /// Records when each simple token was refreshed, and when calls presented it.
 struct TokenTimeline {
-    disturbances: UnstablePeriods,
+    disturbances: ClusterInstabilityPeriods,
     limits: TokenTimeLimits,
     /// Times at which each simple token was issued and refreshed, in microseconds and in ascending order. The map's key
     /// is the call number of the login that issued the token. Each time is the moment at which the first member applied

@@ -4,7 +4,7 @@
 //! Each call is checked when the replay reaches that index, so one replay is enough. Results that need the complete
 //! replay are collected for later checks.
 
-use super::attribution::{self, DecisionComparison, disclosure, responses};
+use super::attribution::{self, ExpectedAndActualDecision, disclosure, responses};
 use super::evidence::{ClientCall, IndexedHistory, describe};
 use super::findings::{CheckFindings, PropertyViolation};
 use super::pass::{ReplayState, TokenUse};
@@ -27,7 +27,7 @@ pub(super) struct ReadAfterRevocation {
 ///
 /// The check runs while the raft log is replayed. It also collects results that later checks need.
 #[derive(Debug, Default)]
-pub(super) struct ReadViewChecker {
+pub(super) struct ReadResponseChecker {
     /// The calls that a member answered from its own state, without writing a log entry. Each element holds the log
     /// index of that state and the call number. The list is sorted by log index.
     served: Vec<(u64, u64)>,
@@ -52,14 +52,14 @@ pub(super) struct ReadViewChecker {
     pub(super) uses: Vec<TokenUse>,
 }
 
-impl ReadViewChecker {
+impl ReadResponseChecker {
     /// Creates the checker, and collects the calls that members answered without writing a log entry. The function also
     /// checks that no member served an older state than it had served before.
     pub(super) fn of(
         evidence: &IndexedHistory<'_>,
         findings: &mut CheckFindings,
-    ) -> ReadViewChecker {
-        let mut checker = ReadViewChecker::default();
+    ) -> ReadResponseChecker {
+        let mut checker = ReadResponseChecker::default();
         let bounds = &evidence.bounds;
         for call in evidence.run.calls.values() {
             if let Some(index) = evidence.view_index(call) {
@@ -194,7 +194,7 @@ impl ReadViewChecker {
             },
             Outcome::Unknown { .. } => return,
         };
-        let decision = DecisionComparison {
+        let decision = ExpectedAndActualDecision {
             index,
             from_view: true,
             expected: expected.as_ref().map(|_| ()).map_err(|refusal| *refusal),

@@ -1,6 +1,6 @@
 //! Parses and validates the header line of a history file.
 
-use super::line_error::LineError;
+use super::line_error::HistoryFileLineError;
 use crate::record::{FORMAT, FORMAT_VERSION, Header, Retention};
 use serde::Deserialize;
 
@@ -20,7 +20,10 @@ pub type HeaderCheck<'o> = &'o dyn Fn(&Header) -> Option<(&'static str, String)>
 ///
 /// # Errors
 /// Returns an error with the position of the first invalid value.
-pub(super) fn read(line: &str, check_header: HeaderCheck<'_>) -> Result<Header, LineError> {
+pub(super) fn read(
+    line: &str,
+    check_header: HeaderCheck<'_>,
+) -> Result<Header, HistoryFileLineError> {
     /// The two header fields that exist in every version of the history file format. The reader parses these fields
     /// first, because the header of a newer version may have fields that the reader does not know.
     #[derive(Deserialize)]
@@ -32,24 +35,30 @@ pub(super) fn read(line: &str, check_header: HeaderCheck<'_>) -> Result<Header, 
     if serde_json::from_str(line).is_ok_and(|line| !is_header(&line)) {
         let what = "not a Gatehouse history: the header is missing; histories of other systems must be EDN or a Jepsen log \
          (docs/histories.md)";
-        return Err(LineError::at_start(what));
+        return Err(HistoryFileLineError::at_start(what));
     }
     let HeaderVersionFields { format, version } = serde_json::from_str(line)?;
     if format != FORMAT {
         let format = format.escape_default();
         let what = format!("the format is `{format}`, not `{FORMAT}`");
-        return Err(LineError::at_start(what));
+        return Err(HistoryFileLineError::at_start(what));
     }
     if version > u64::from(FORMAT_VERSION) {
-        return Err(LineError::TooNew { version });
+        return Err(HistoryFileLineError::TooNew { version });
     }
     if version == 0 {
-        return Err(LineError::at_start("format version 0 is invalid"));
+        return Err(HistoryFileLineError::at_start(
+            "format version 0 is invalid",
+        ));
     }
     let header: Header = serde_json::from_str(line)?;
     match find_invalid_field(&header).or_else(|| check_header(&header)) {
         None => Ok(header),
-        Some((field, what)) => Err(LineError::at_field(line, field, format!("{field}: {what}"))),
+        Some((field, what)) => Err(HistoryFileLineError::at_field(
+            line,
+            field,
+            format!("{field}: {what}"),
+        )),
     }
 }
 

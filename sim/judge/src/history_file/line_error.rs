@@ -1,22 +1,22 @@
 //! Errors in a single line, before the file name and line number are attached.
 
 /// An error in one line of a history file.
-pub(super) enum LineError {
+pub(super) enum HistoryFileLineError {
     AtColumn { column: usize, what: String },
     TooNew { version: u64 },
 }
 
-impl LineError {
-    pub(super) fn at_start(what: impl Into<String>) -> LineError {
+impl HistoryFileLineError {
+    pub(super) fn at_start(what: impl Into<String>) -> HistoryFileLineError {
         let what = what.into();
-        LineError::AtColumn { column: 1, what }
+        HistoryFileLineError::AtColumn { column: 1, what }
     }
 
     /// Creates an error that points at the value of the JSON field `field` in `line`. `what` is the error message.
     /// `line` must be valid JSON.
-    pub(super) fn at_field(line: &str, field: &str, what: String) -> LineError {
+    pub(super) fn at_field(line: &str, field: &str, what: String) -> HistoryFileLineError {
         let column = column_of(line, field).unwrap_or(1);
-        LineError::AtColumn { column, what }
+        HistoryFileLineError::AtColumn { column, what }
     }
 }
 
@@ -32,13 +32,13 @@ pub(super) fn column_of(line: &str, field: &str) -> Option<usize> {
     })
 }
 
-impl From<serde_json::Error> for LineError {
-    fn from(cause: serde_json::Error) -> LineError {
+impl From<serde_json::Error> for HistoryFileLineError {
+    fn from(cause: serde_json::Error) -> HistoryFileLineError {
         // The parser sees one line at a time, so the line number in its message is always 1 and would mislead.
         let text = cause.to_string();
         let position = format!(" at line {} column {}", cause.line(), cause.column());
         let what = text.strip_suffix(&position).unwrap_or(&text).to_owned();
         let column = cause.column().max(1);
-        LineError::AtColumn { column, what }
+        HistoryFileLineError::AtColumn { column, what }
     }
 }

@@ -24,7 +24,7 @@ use crate::input_file;
 use crate::record::{FORMAT_VERSION, History};
 use crate::validation::EventValidator;
 use line::EventLine;
-use line_error::LineError;
+use line_error::HistoryFileLineError;
 use serde::{Deserialize, Serialize};
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, BufWriter, Read, Write};
@@ -129,7 +129,7 @@ pub fn load_history_from(
         let Some(text) = lines.next_line()? else {
             let what =
                 "the file is truncated: the last line, with the number of events, is missing";
-            return Err(lines.error(LineError::at_start(what)));
+            return Err(lines.error(HistoryFileLineError::at_start(what)));
         };
         let line: EventLine = match serde_json::from_str(text) {
             Ok(line) => line,
@@ -138,17 +138,21 @@ pub fn load_history_from(
                     lines.check_trailer(end, events.len())?;
                     break;
                 }
-                Err(_) => return Err(lines.error(LineError::from(cause))),
+                Err(_) => return Err(lines.error(HistoryFileLineError::from(cause))),
             },
         };
         if events.len() == EVENTS_MAX {
             let what = format!("more than {EVENTS_MAX} events");
-            return Err(lines.error(LineError::at_start(what)));
+            return Err(lines.error(HistoryFileLineError::at_start(what)));
         }
-        let event = line.into_event().map_err(LineError::at_start);
+        let event = line.into_event().map_err(HistoryFileLineError::at_start);
         let event = event.and_then(|event| match validator.validate(&event) {
             Ok(()) => Ok(event),
-            Err(defect) => Err(LineError::at_field(text, defect.field, defect.what)),
+            Err(defect) => Err(HistoryFileLineError::at_field(
+                text,
+                defect.field,
+                defect.what,
+            )),
         });
         match event {
             Ok(event) => events.push(event),
@@ -226,53 +230,53 @@ impl<R: BufRead> LineReader<'_, R> {
         if declared != actual {
             let what =
                 format!("the last line declares {declared} events, but the file has {actual}");
-            return Err(self.error(LineError::at_start(what)));
+            return Err(self.error(HistoryFileLineError::at_start(what)));
         }
         match self.next_line()? {
             None => Ok(()),
-            Some(_) => Err(self.error(LineError::at_start(
+            Some(_) => Err(self.error(HistoryFileLineError::at_start(
                 "unexpected line after the end of the history",
             ))),
         }
     }
 
-    fn error(&self, defect: LineError) -> HistoryError {
+    fn error(&self, defect: HistoryFileLineError) -> HistoryError {
         error(self.file, self.number, defect)
     }
 }
 
 /// Decodes one line of a history file as UTF-8, and returns the line without its newline. Returns an error if the line
 /// is empty, too long, not valid UTF-8 or not terminated by a newline.
-fn decode_line(bytes: &[u8]) -> Result<&str, LineError> {
+fn decode_line(bytes: &[u8]) -> Result<&str, HistoryFileLineError> {
     let has_newline = bytes.last() == Some(&b'\n');
     if bytes.len() == LINE_BYTES_MAX && !has_newline {
         let what = format!("the line is longer than {LINE_BYTES_MAX} bytes");
-        return Err(LineError::at_start(what));
+        return Err(HistoryFileLineError::at_start(what));
     }
-    let truncated = || LineError::AtColumn {
+    let truncated = || HistoryFileLineError::AtColumn {
         column: bytes.len() + 1,
         what: "the file is truncated in the middle of this line".to_owned(),
     };
     let line = std::str::from_utf8(bytes).map_err(|cause| match cause.error_len() {
         // The input ends inside a multi-byte character.
         None => truncated(),
-        Some(_) => LineError::AtColumn {
+        Some(_) => HistoryFileLineError::AtColumn {
             column: cause.valid_up_to() + 1,
             what: "not text: the bytes are not UTF-8".to_owned(),
         },
     })?;
     match line.strip_suffix('\n') {
-        Some("") => Err(LineError::at_start("the line is empty")),
+        Some("") => Err(HistoryFileLineError::at_start("the line is empty")),
         Some(line) => Ok(line),
         None => Err(truncated()),
     }
 }
 
-fn error(file: &Path, line: usize, defect: LineError) -> HistoryError {
+fn error(file: &Path, line: usize, defect: HistoryFileLineError) -> HistoryError {
     let file = file.to_owned();
     match defect {
-        LineError::TooNew { version } => HistoryError::TooNew { file, version },
-        LineError::AtColumn { column, what } => HistoryError::Malformed {
+        HistoryFileLineError::TooNew { version } => HistoryError::TooNew { file, version },
+        HistoryFileLineError::AtColumn { column, what } => HistoryError::Malformed {
             file,
             line,
             column,

@@ -54,7 +54,7 @@ fn file_truncated_at_any_byte_is_rejected() {
 }
 
 #[test]
-fn swapped_lines_with_different_timestamps_are_rejected() {
+fn file_is_rejected_if_two_lines_with_different_timestamps_are_swapped() {
     let file = recorded();
     let original = lines(&file);
     let mut rejected = 0;

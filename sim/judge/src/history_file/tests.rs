@@ -250,7 +250,7 @@ fn saved_history_loads_unchanged() {
 }
 
 #[test]
-fn malformed_raft_message_events_are_rejected() {
+fn history_file_with_malformed_raft_messages_is_rejected() {
     let rows = [
         (
             r#"[[1,4,"app",1,1,1,1,[]]]"#,
@@ -341,7 +341,7 @@ fn invalid_header_values_are_rejected() {
 }
 
 #[test]
-fn custom_header_check_failure_points_at_the_offending_field() {
+fn error_from_a_custom_header_check_points_at_the_invalid_field() {
     let check_header =
         |header: &Header| header.bug.as_ref().map(|bug| ("bug", format!("no {bug}")));
     for (value, name) in [("\"x\"", "x"), (" \"y/a\"", "y/a")] {
@@ -356,7 +356,7 @@ fn custom_header_check_failure_points_at_the_offending_field() {
 }
 
 #[test]
-fn field_column_lookup_ignores_string_values_equal_to_the_field_name() {
+fn column_of_finds_the_field_name_and_not_an_equal_string_value() {
     let line = r#"{"client":"member","what":"\"member\":1","member" : 7}"#;
     assert_eq!(column_of(line, "member"), line.find('7').map(|at| at + 1));
     assert_eq!(column_of(line, "call"), None);
@@ -520,7 +520,7 @@ fn call_events_in_an_impossible_order_are_rejected() {
 }
 
 #[test]
-fn member_events_that_refer_to_no_matching_call_are_rejected() {
+fn history_file_is_rejected_if_a_member_event_matches_no_call() {
     let proposed = event(r#""proposed","member":2,"call":1,"request_id":9"#);
     let served = event(r#""served","member":2,"call":1,"index":9"#);
     let applied = event(

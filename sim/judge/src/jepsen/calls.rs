@@ -1,13 +1,13 @@
 //! Pairs each Jepsen `:invoke` event with the event that completes it. A Jepsen process (client) has at most one call
 //! in progress.
 
-use super::event::{EventType, JepsenEvent};
-use super::parse_error::ParseError;
+use super::event::{JepsenEvent, JepsenEventType};
+use super::parse_error::JepsenParseError;
 use crate::linearizability::{History, Model, Pending};
 use std::collections::BTreeMap;
 
 /// Result of a call, according to the Jepsen `:ok` or `:fail` event that completed it.
-pub(super) enum CallCompletion<A> {
+pub(super) enum JepsenCallResult<A> {
     /// The call returned this response.
     Answer(A),
     /// The call definitely had no effect.
@@ -15,9 +15,9 @@ pub(super) enum CallCompletion<A> {
 }
 
 /// Converts the events of a Jepsen history to the call and response types of the linearizability model `M`.
-pub(super) trait EventDecoder<M: Model> {
+pub(super) trait JepsenEventDecoder<M: Model> {
     /// Converts an `:invoke` event to a call.
-    fn decode_call(&self, event: &JepsenEvent<'_>) -> Result<M::Call, ParseError>;
+    fn decode_call(&self, event: &JepsenEvent<'_>) -> Result<M::Call, JepsenParseError>;
 
     /// Decodes the result of a call. `begun` is the call's `:invoke` event, and `ended` is the `:ok` or `:fail` event
     /// that completed the call.
@@ -25,15 +25,15 @@ pub(super) trait EventDecoder<M: Model> {
         &self,
         begun: &JepsenEvent<'_>,
         ended: &JepsenEvent<'_>,
-    ) -> Result<CallCompletion<M::Answer>, ParseError>;
+    ) -> Result<JepsenCallResult<M::Answer>, JepsenParseError>;
 }
 
 /// Builds a history from the events, which were parsed from `text`.
 pub(super) fn build_history<M: Model>(
     text: &str,
     events: &[JepsenEvent<'_>],
-    decoder: &impl EventDecoder<M>,
-) -> Result<History<M>, ParseError> {
+    decoder: &impl JepsenEventDecoder<M>,
+) -> Result<History<M>, JepsenParseError> {
     let mut lines = LineCounter::of(text, events);
     let mut history = History::counted_in(if lines.is_some() { "line" } else { "event" });
     let mut in_progress: BTreeMap<&str, (&JepsenEvent<'_>, Pending)> = BTreeMap::new();
@@ -44,24 +44,24 @@ pub(super) fn build_history<M: Model>(
         }
         if event.index.is_some() && event.index <= last_index {
             let what = "`:index` does not increase: the events are out of order";
-            return Err(ParseError::new(event.at, what));
+            return Err(JepsenParseError::new(event.at, what));
         }
         last_index = event.index.or(last_index);
         let process = event.process.as_ref();
         let process_name = process.escape_debug();
-        if event.stage == EventType::Invoke {
+        if event.stage == JepsenEventType::Invoke {
             let call = history.invoke(format!("process {process}"), decoder.decode_call(event)?);
             if in_progress.insert(process, (event, call)).is_some() {
                 let what = format!(
                     "process {process_name} invokes a call while its previous call is still in progress"
                 );
-                return Err(ParseError::new(event.at, what));
+                return Err(JepsenParseError::new(event.at, what));
             }
             continue;
         }
         let Some((call, pending)) = in_progress.remove(process) else {
             let what = format!("process {process_name} completes a call that it never invoked");
-            return Err(ParseError::new(event.at, what));
+            return Err(JepsenParseError::new(event.at, what));
         };
         if call.f != event.f {
             let what = format!(
@@ -69,12 +69,12 @@ pub(super) fn build_history<M: Model>(
                 event.f.escape_debug(),
                 call.f.escape_debug()
             );
-            return Err(ParseError::new(event.f_at, what));
+            return Err(JepsenParseError::new(event.f_at, what));
         }
-        if event.stage != EventType::Info {
+        if event.stage != JepsenEventType::Info {
             match decoder.decode_completion(call, event)? {
-                CallCompletion::Answer(answer) => history.answer(pending, answer),
-                CallCompletion::Withdrawn => history.withdraw(pending),
+                JepsenCallResult::Answer(answer) => history.answer(pending, answer),
+                JepsenCallResult::Withdrawn => history.withdraw(pending),
             }
         }
     }

@@ -3,7 +3,7 @@
 //! A library is not used for two reasons: each value must carry its position for error messages, and nesting must be
 //! limited so that no file can overflow the stack.
 
-use super::parse_error::ParseError;
+use super::parse_error::JepsenParseError;
 use std::borrow::Cow;
 
 /// Maximum nesting depth of EDN values. Jepsen events need three or four levels.
@@ -11,7 +11,7 @@ const DEPTH_MAX: usize = 100;
 
 /// An EDN value and the byte offset at which it starts.
 #[derive(Debug)]
-pub(super) struct EdnForm<'t> {
+pub(super) struct EdnValueWithOffset<'t> {
     pub(super) at: usize,
     pub(super) kind: EdnValue<'t>,
 }
@@ -24,19 +24,19 @@ pub(super) enum EdnValue<'t> {
     /// A quoted string.
     Text(Cow<'t, str>),
     /// A vector or a list.
-    List(Vec<EdnForm<'t>>),
-    Set(Vec<EdnForm<'t>>),
-    Map(Vec<(EdnForm<'t>, EdnForm<'t>)>),
+    List(Vec<EdnValueWithOffset<'t>>),
+    Set(Vec<EdnValueWithOffset<'t>>),
+    Map(Vec<(EdnValueWithOffset<'t>, EdnValueWithOffset<'t>)>),
 }
 
-impl EdnForm<'_> {
+impl EdnValueWithOffset<'_> {
     /// Returns a canonical string for this EDN value. Two values have the same string if and only if they are equal.
     pub(super) fn canonical(&self) -> Cow<'_, str> {
         let sorted = |mut parts: Vec<String>| {
             parts.sort_unstable();
             parts.join(" ")
         };
-        let all = |forms: &[EdnForm<'_>]| -> Vec<String> {
+        let all = |forms: &[EdnValueWithOffset<'_>]| -> Vec<String> {
             let texts = forms.iter().map(|form| form.canonical().into_owned());
             texts.collect()
         };
@@ -91,7 +91,7 @@ impl<'t> EdnReader<'t> {
     ///
     /// # Errors
     /// Returns an error if `#_` is not followed by a valid EDN value.
-    pub(super) fn peek(&mut self) -> Result<Option<(usize, u8)>, ParseError> {
+    pub(super) fn peek(&mut self) -> Result<Option<(usize, u8)>, JepsenParseError> {
         loop {
             let rest = &self.text[self.at..];
             let space = rest.trim_start_matches(|c: char| c.is_whitespace() || c == ',');
@@ -116,10 +116,10 @@ impl<'t> EdnReader<'t> {
     ///
     /// # Errors
     /// Returns an error if the value is missing, malformed or nested too deeply.
-    pub(super) fn form(&mut self) -> Result<EdnForm<'t>, ParseError> {
+    pub(super) fn form(&mut self) -> Result<EdnValueWithOffset<'t>, JepsenParseError> {
         if self.depth == DEPTH_MAX {
             let what = format!("values are nested more than {DEPTH_MAX} levels deep");
-            return Err(ParseError::new(self.at, what));
+            return Err(JepsenParseError::new(self.at, what));
         }
         self.depth += 1;
         let form = self.any_form()?;
@@ -127,9 +127,9 @@ impl<'t> EdnReader<'t> {
         Ok(form)
     }
 
-    fn any_form(&mut self) -> Result<EdnForm<'t>, ParseError> {
+    fn any_form(&mut self) -> Result<EdnValueWithOffset<'t>, JepsenParseError> {
         let Some((at, byte)) = self.peek()? else {
-            return Err(ParseError::new(self.at, "expected a value"));
+            return Err(JepsenParseError::new(self.at, "expected a value"));
         };
         let kind = match byte {
             b'"' => self.quoted(at)?,
@@ -138,7 +138,7 @@ impl<'t> EdnReader<'t> {
             b'{' => self.map(at)?,
             b']' | b')' | b'}' => {
                 let what = format!("unmatched `{}`", char::from(byte));
-                return Err(ParseError::new(at, what));
+                return Err(JepsenParseError::new(at, what));
             }
             b'#' if self.text[at..].starts_with("#{") => EdnValue::Set(self.forms_until(b'}', 2)?),
             b'#' if self.text[at..].starts_with("#\"") => {
@@ -152,12 +152,16 @@ impl<'t> EdnReader<'t> {
             }
             _ => EdnValue::Word(self.word()),
         };
-        Ok(EdnForm { at, kind })
+        Ok(EdnValueWithOffset { at, kind })
     }
 
     /// Parses the elements of an EDN collection, up to the closing bracket `close`. `open` is the length of the opening
     /// delimiter in bytes, for example 1 for `[` and 2 for `#{`.
-    fn forms_until(&mut self, close: u8, open: usize) -> Result<Vec<EdnForm<'t>>, ParseError> {
+    fn forms_until(
+        &mut self,
+        close: u8,
+        open: usize,
+    ) -> Result<Vec<EdnValueWithOffset<'t>>, JepsenParseError> {
         let begin = self.at;
         self.at += open;
         let mut forms = Vec::new();
@@ -168,18 +172,18 @@ impl<'t> EdnReader<'t> {
                     return Ok(forms);
                 }
                 Some(_) => forms.push(self.form()?),
-                None => return Err(ParseError::unclosed(begin)),
+                None => return Err(JepsenParseError::unclosed(begin)),
             }
         }
     }
 
-    fn map(&mut self, at: usize) -> Result<EdnValue<'t>, ParseError> {
+    fn map(&mut self, at: usize) -> Result<EdnValue<'t>, JepsenParseError> {
         let mut forms = self.forms_until(b'}', 1)?.into_iter();
         let mut pairs = Vec::with_capacity(forms.len() / 2);
         while let Some(key) = forms.next() {
             let Some(value) = forms.next() else {
                 let what = format!("`{}` has no value in this map", key.canonical());
-                return Err(ParseError::new(key.at.max(at), what));
+                return Err(JepsenParseError::new(key.at.max(at), what));
             };
             pairs.push((key, value));
         }
@@ -187,7 +191,7 @@ impl<'t> EdnReader<'t> {
     }
 
     /// Parses a quoted string. The next byte must be its opening quote.
-    fn quoted(&mut self, at: usize) -> Result<EdnValue<'t>, ParseError> {
+    fn quoted(&mut self, at: usize) -> Result<EdnValue<'t>, JepsenParseError> {
         self.at += 1;
         let begin = self.at;
         let mut unescaped = String::new();
@@ -218,7 +222,9 @@ impl<'t> EdnReader<'t> {
                             let digits: String = digits.collect();
                             let number = u32::from_str_radix(&digits, 16).ok();
                             let ch = number.and_then(char::from_u32);
-                            ch.ok_or_else(|| ParseError::new(offset, "invalid Unicode escape"))?
+                            ch.ok_or_else(|| {
+                                JepsenParseError::new(offset, "invalid Unicode escape")
+                            })?
                         }
                         Some(same) => same,
                         None => break,
@@ -232,7 +238,7 @@ impl<'t> EdnReader<'t> {
                 _ => {}
             }
         }
-        Err(ParseError::unclosed(at))
+        Err(JepsenParseError::unclosed(at))
     }
 
     /// Consumes and returns the characters up to the next whitespace or delimiter. It always consumes at least one

@@ -1,7 +1,7 @@
 //! A Jepsen event, in the form common to EDN and log input.
 
-use super::edn::{EdnForm, EdnValue};
-use super::parse_error::ParseError;
+use super::edn::{EdnValue, EdnValueWithOffset};
+use super::parse_error::JepsenParseError;
 use std::borrow::Cow;
 
 /// One event of a Jepsen history. It records that a Jepsen process (a client) invoked a call, or that the call
@@ -11,12 +11,12 @@ pub(super) struct JepsenEvent<'t> {
     /// Byte offset at which the event starts.
     pub(super) at: usize,
     pub(super) process: Cow<'t, str>,
-    pub(super) stage: EventType,
+    pub(super) stage: JepsenEventType,
     /// Name of the operation (Jepsen's `:f` field) without its colon, such as `read`.
     pub(super) f: Cow<'t, str>,
     pub(super) f_at: usize,
-    pub(super) key: Option<EdnForm<'t>>,
-    pub(super) value: Option<EdnForm<'t>>,
+    pub(super) key: Option<EdnValueWithOffset<'t>>,
+    pub(super) value: Option<EdnValueWithOffset<'t>>,
     /// Version of the register in this event, that is, the number of times that the register had been changed. It is
     /// `None` if the event's `:value` contained no version.
     pub(super) version: Option<u64>,
@@ -26,7 +26,7 @@ pub(super) struct JepsenEvent<'t> {
 
 /// The `:type` of a Jepsen event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum EventType {
+pub(super) enum JepsenEventType {
     /// The call was invoked.
     Invoke,
     /// The call succeeded.
@@ -42,32 +42,35 @@ pub(super) enum EventType {
 ///
 /// Returns an error for any other kind of value. The parameter `of` names the field that is being parsed, and appears
 /// in the error message.
-pub(super) fn name<'t>(form: EdnForm<'t>, of: &str) -> Result<Cow<'t, str>, ParseError> {
+pub(super) fn name<'t>(
+    form: EdnValueWithOffset<'t>,
+    of: &str,
+) -> Result<Cow<'t, str>, JepsenParseError> {
     match form.kind {
         EdnValue::Word(word) => Ok(Cow::Borrowed(word.strip_prefix(':').unwrap_or(word))),
         EdnValue::Text(text) => Ok(text),
-        _ => Err(ParseError::new(
+        _ => Err(JepsenParseError::new(
             form.at,
             format!("`{of}` must be a keyword, symbol, number or string"),
         )),
     }
 }
 
-impl EventType {
+impl JepsenEventType {
     /// Parses the value of `:type`.
-    pub(super) fn of(form: EdnForm<'_>) -> Result<EventType, ParseError> {
+    pub(super) fn of(form: EdnValueWithOffset<'_>) -> Result<JepsenEventType, JepsenParseError> {
         let at = form.at;
         let name = name(form, ":type")?;
         match name.as_ref() {
-            "invoke" => Ok(EventType::Invoke),
-            "ok" => Ok(EventType::Ok),
-            "fail" => Ok(EventType::Fail),
-            "info" => Ok(EventType::Info),
+            "invoke" => Ok(JepsenEventType::Invoke),
+            "ok" => Ok(JepsenEventType::Ok),
+            "fail" => Ok(JepsenEventType::Fail),
+            "info" => Ok(JepsenEventType::Info),
             other => {
                 let other = other.escape_debug();
                 let what =
                     format!("unknown type `:{other}`; expected :invoke, :ok, :fail or :info");
-                Err(ParseError::new(at, what))
+                Err(JepsenParseError::new(at, what))
             }
         }
     }
@@ -78,20 +81,22 @@ impl<'t> JepsenEvent<'t> {
     ///
     /// # Errors
     /// Returns an error if the event has no `:value`.
-    pub(super) fn required_value(&self) -> Result<&EdnForm<'t>, ParseError> {
-        let missing = || ParseError::new(self.at, "the event has no `:value`");
+    pub(super) fn required_value(&self) -> Result<&EdnValueWithOffset<'t>, JepsenParseError> {
+        let missing = || JepsenParseError::new(self.at, "the event has no `:value`");
         self.value.as_ref().ok_or_else(missing)
     }
 
     /// Parses an event from an EDN map. Returns `None` for an event of Jepsen's nemesis (fault injector).
-    pub(super) fn of(form: EdnForm<'t>) -> Result<Option<JepsenEvent<'t>>, ParseError> {
+    pub(super) fn of(
+        form: EdnValueWithOffset<'t>,
+    ) -> Result<Option<JepsenEvent<'t>>, JepsenParseError> {
         let at = form.at;
         let EdnValue::Map(pairs) = form.kind else {
             let what = format!(
                 "an event must be a map, not `{}`",
                 abbreviate(&form.canonical())
             );
-            return Err(ParseError::new(at, what));
+            return Err(JepsenParseError::new(at, what));
         };
         const NAMES: [&str; 6] = ["process", "type", "f", "key", "value", "index"];
         let mut fields = [const { None }; NAMES.len()];
@@ -100,16 +105,19 @@ impl<'t> JepsenEvent<'t> {
             let key = name(key, "event key")?;
             let field = NAMES.iter().position(|name| *name == key);
             if field.is_some_and(|field| fields[field].replace(value).is_some()) {
-                return Err(ParseError::new(key_at, format!("duplicate key `:{key}`")));
+                return Err(JepsenParseError::new(
+                    key_at,
+                    format!("duplicate key `:{key}`"),
+                ));
             }
         }
         let [process, stage, f, key, value, index] = fields;
-        let missing = |name: &str| ParseError::new(at, format!("the event has no `:{name}`"));
+        let missing = |name: &str| JepsenParseError::new(at, format!("the event has no `:{name}`"));
         let process = name(process.ok_or_else(|| missing("process"))?, ":process")?;
         if process == "nemesis" {
             return Ok(None);
         }
-        let stage = EventType::of(stage.ok_or_else(|| missing("type"))?)?;
+        let stage = JepsenEventType::of(stage.ok_or_else(|| missing("type"))?)?;
         let f = f.ok_or_else(|| missing("f"))?;
         let index = index.and_then(|index| index.canonical().parse().ok());
         Ok(Some(JepsenEvent {

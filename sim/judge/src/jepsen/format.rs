@@ -3,7 +3,7 @@
 use super::edn::EdnReader;
 use super::event::JepsenEvent;
 use super::log;
-use super::parse_error::ParseError;
+use super::parse_error::JepsenParseError;
 
 /// File format of a Jepsen history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -44,7 +44,7 @@ impl Format {
     }
 
     /// Parses `text`, which must be in this format, and returns the Jepsen events that it contains.
-    pub(super) fn events(self, text: &str) -> Result<Vec<JepsenEvent<'_>>, ParseError> {
+    pub(super) fn events(self, text: &str) -> Result<Vec<JepsenEvent<'_>>, JepsenParseError> {
         match self {
             Format::Edn => edn_events(text),
             Format::Log => log::events(text),
@@ -56,7 +56,7 @@ impl Format {
 /// searched because other log output may come first.
 const DETECTION_LINES: usize = 100;
 
-fn edn_events(text: &str) -> Result<Vec<JepsenEvent<'_>>, ParseError> {
+fn edn_events(text: &str) -> Result<Vec<JepsenEvent<'_>>, JepsenParseError> {
     let mut reader = EdnReader::new(text, 0);
     let mut events = Vec::new();
     // Start offset and closing bracket of the list that holds the events, if there is one.
@@ -75,6 +75,6 @@ fn edn_events(text: &str) -> Result<Vec<JepsenEvent<'_>>, ParseError> {
     }
     match list {
         None => Ok(events),
-        Some((at, _)) => Err(ParseError::unclosed(at)),
+        Some((at, _)) => Err(JepsenParseError::unclosed(at)),
     }
 }

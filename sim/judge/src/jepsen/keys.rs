@@ -3,8 +3,8 @@
 //! The key is either in `:key` or, for tests of many objects at once (`jepsen.independent`), the first element of a
 //! `[key value]` pair in `:value`.
 
-use super::edn::{EdnForm, EdnValue};
-use super::event::{EventType, JepsenEvent};
+use super::edn::{EdnValue, EdnValueWithOffset};
+use super::event::{JepsenEvent, JepsenEventType};
 use crate::text::Text;
 
 /// If every event's `:value` is a `[key value]` pair, splits each pair into the event's key and value. Otherwise
@@ -28,17 +28,17 @@ pub(super) fn split_keys(events: &mut [JepsenEvent<'_>]) {
 /// `:fail` or `:info` event often has no usable value, so the function also returns `true` if such an event has no
 /// pair.
 fn is_keyed(event: &JepsenEvent<'_>) -> bool {
-    let may_lack_value = matches!(event.stage, EventType::Fail | EventType::Info);
+    let may_lack_value = matches!(event.stage, JepsenEventType::Fail | JepsenEventType::Info);
     match event.value.as_ref().and_then(pair) {
         Some([_, value]) => {
-            let is_cas = event.f == "cas" && event.stage == EventType::Invoke;
+            let is_cas = event.f == "cas" && event.stage == JepsenEventType::Invoke;
             event.key.is_none() && (!is_cas || pair(value).is_some())
         }
         None => may_lack_value,
     }
 }
 
-fn pair<'f, 't>(form: &'f EdnForm<'t>) -> Option<&'f [EdnForm<'t>; 2]> {
+fn pair<'f, 't>(form: &'f EdnValueWithOffset<'t>) -> Option<&'f [EdnValueWithOffset<'t>; 2]> {
     match &form.kind {
         EdnValue::List(forms) => forms.as_slice().try_into().ok(),
         _ => None,
@@ -49,7 +49,7 @@ fn pair<'f, 't>(form: &'f EdnForm<'t>) -> Option<&'f [EdnForm<'t>; 2]> {
 /// result is then the empty string.
 pub(super) fn key(event: &JepsenEvent<'_>) -> Text {
     match &event.key {
-        Some(EdnForm {
+        Some(EdnValueWithOffset {
             kind: EdnValue::Text(text),
             ..
         }) => Text::from(text.as_ref()),

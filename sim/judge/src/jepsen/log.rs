@@ -2,8 +2,8 @@
 //! Lines from other loggers are ignored.
 
 use super::edn::EdnReader;
-use super::event::{EventType, JepsenEvent, abbreviate, name};
-use super::parse_error::ParseError;
+use super::event::{JepsenEvent, JepsenEventType, abbreviate, name};
+use super::parse_error::JepsenParseError;
 
 /// Name of the logger that writes the events.
 pub(super) const LOGGER: &str = "jepsen.util";
@@ -13,7 +13,7 @@ pub(super) const LOGGER: &str = "jepsen.util";
 const LEVELS: [&str; 5] = ["TRACE", "DEBUG", "INFO", "WARN", "ERROR"];
 
 /// Parses `text` as a Jepsen log and returns all of its events.
-pub(super) fn events(text: &str) -> Result<Vec<JepsenEvent<'_>>, ParseError> {
+pub(super) fn events(text: &str) -> Result<Vec<JepsenEvent<'_>>, JepsenParseError> {
     let mut events = Vec::new();
     let mut at = 0;
     for line in text.split_inclusive('\n') {
@@ -24,7 +24,7 @@ pub(super) fn events(text: &str) -> Result<Vec<JepsenEvent<'_>>, ParseError> {
             events.extend(event(&text[..end], end - rest.len(), at + before.len())?);
         } else if !(end <= at || LEVELS.iter().any(|level| text[at..end].contains(level))) {
             let what = format!("`{}` is not a log line", abbreviate(&text[at..end]));
-            return Err(ParseError::new(at, what));
+            return Err(JepsenParseError::new(at, what));
         }
         at += line.len();
     }
@@ -34,20 +34,20 @@ pub(super) fn events(text: &str) -> Result<Vec<JepsenEvent<'_>>, ParseError> {
 /// Parses one event from a line of a Jepsen log. Parsing starts at byte offset `begin` of `text`. `at` is the byte
 /// offset that is stored as the event's position. Returns `None` if the event comes from Jepsen's fault injector, the
 /// nemesis.
-fn event(text: &str, begin: usize, at: usize) -> Result<Option<JepsenEvent<'_>>, ParseError> {
+fn event(text: &str, begin: usize, at: usize) -> Result<Option<JepsenEvent<'_>>, JepsenParseError> {
     let mut reader = EdnReader::new(text, begin);
     let process = name(reader.form()?, "the process")?;
     if process == "nemesis" {
         return Ok(None);
     }
-    let stage = EventType::of(reader.form()?)?;
+    let stage = JepsenEventType::of(reader.form()?)?;
     let f = reader.form()?;
     let value = match reader.peek()? {
         Some(_) => Some(reader.form()?),
         None => None,
     };
     // A failure with a trailing reason was not caused by a failed comparison, so its value is dropped.
-    let has_reason = stage == EventType::Fail && reader.peek()?.is_some();
+    let has_reason = stage == JepsenEventType::Fail && reader.peek()?.is_some();
     let value = value.filter(|_| !has_reason);
     Ok(Some(JepsenEvent {
         at,

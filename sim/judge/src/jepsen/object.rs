@@ -1,7 +1,7 @@
 //! The types of object that a Jepsen history can describe, and their detection from the calls.
 
-use super::event::{EventType, JepsenEvent};
-use super::parse_error::ParseError;
+use super::event::{JepsenEvent, JepsenEventType};
+use super::parse_error::JepsenParseError;
 
 /// The kind of data object that a Jepsen history tests: a register or a key-value store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -52,10 +52,10 @@ impl Object {
     ///
     /// # Errors
     /// Returns an error for the first unsupported call.
-    pub(super) fn check_supports(self, events: &[JepsenEvent<'_>]) -> Result<(), ParseError> {
+    pub(super) fn check_supports(self, events: &[JepsenEvent<'_>]) -> Result<(), JepsenParseError> {
         let functions = self.functions();
         let is_unsupported = |event: &&JepsenEvent<'_>| {
-            event.stage == EventType::Invoke && !functions.contains(&event.f.as_ref())
+            event.stage == JepsenEventType::Invoke && !functions.contains(&event.f.as_ref())
         };
         let Some(event) = events.iter().find(is_unsupported) else {
             return Ok(());
@@ -72,6 +72,6 @@ impl Object {
             self.name(),
             functions.join(", :")
         );
-        Err(ParseError::new(event.f_at, what))
+        Err(JepsenParseError::new(event.f_at, what))
     }
 }

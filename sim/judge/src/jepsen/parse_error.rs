@@ -5,20 +5,20 @@ use std::path::Path;
 
 /// An error in a Jepsen history. It consists of a message and the byte offset of the problem in the input.
 #[derive(Debug)]
-pub(super) struct ParseError {
+pub(super) struct JepsenParseError {
     at: usize,
     what: String,
 }
 
-impl ParseError {
-    pub(super) fn new(at: usize, what: impl Into<String>) -> ParseError {
+impl JepsenParseError {
+    pub(super) fn new(at: usize, what: impl Into<String>) -> JepsenParseError {
         let what = what.into();
-        ParseError { at, what }
+        JepsenParseError { at, what }
     }
 
     /// Returns the error for a bracket or string that opens at `at` and is never closed.
-    pub(super) fn unclosed(at: usize) -> ParseError {
-        ParseError::new(at, "unclosed bracket or string: the file is truncated")
+    pub(super) fn unclosed(at: usize) -> JepsenParseError {
+        JepsenParseError::new(at, "unclosed bracket or string: the file is truncated")
     }
 
     /// Converts the error to a [`HistoryError`] with the file name, line and column.

@@ -2,12 +2,12 @@
 
 use super::calls::build_history;
 use super::format::Format;
-use super::key_value::KeyValueDecoder;
+use super::key_value::KeyValueEventDecoder;
 use super::keys::split_keys;
 use super::object::Object;
-use super::parse_error::ParseError;
-use super::register::RegisterDecoder;
-use super::versions::{self, VersionedRegisterDecoder};
+use super::parse_error::JepsenParseError;
+use super::register::RegisterEventDecoder;
+use super::versions::{self, VersionedRegisterEventDecoder};
 use crate::history_file::HistoryError;
 use crate::linearizability::{BUDGET, History, check, check_briefly};
 use crate::objects::{KeyValue, Register, VersionedRegister};
@@ -24,10 +24,10 @@ pub struct Recording {
     pub format: Format,
     /// The kind of data object that the history tests. It selects the model against which the history is checked.
     pub object: Object,
-    calls: DecodedHistory,
+    calls: DecodedJepsenHistory,
 }
 
-enum DecodedHistory {
+enum DecodedJepsenHistory {
     Register(History<Register>),
     Versioned(History<VersionedRegister>),
     KeyValue(History<KeyValue>),
@@ -53,7 +53,7 @@ impl Recording {
         })?;
         if bytes.len() as u64 > BYTES_MAX {
             let what = format!("the file has more than {BYTES_MAX} bytes");
-            return Err(ParseError::new(0, what).in_file(file, ""));
+            return Err(JepsenParseError::new(0, what).in_file(file, ""));
         }
         let text = decode_utf8(file, bytes)?;
         // Some programs write a byte order mark.
@@ -64,31 +64,33 @@ impl Recording {
     /// Checks the history for linearizability.
     pub fn judge(&self) -> Verdict {
         match &self.calls {
-            DecodedHistory::Register(history) => check(&Register::default(), history),
-            DecodedHistory::Versioned(history) => check(&VersionedRegister::default(), history),
-            DecodedHistory::KeyValue(history) => check(&KeyValue, history),
+            DecodedJepsenHistory::Register(history) => check(&Register::default(), history),
+            DecodedJepsenHistory::Versioned(history) => {
+                check(&VersionedRegister::default(), history)
+            }
+            DecodedJepsenHistory::KeyValue(history) => check(&KeyValue, history),
         }
     }
 
     /// Checks the history for linearizability, and returns only the kind of the verdict, without an explanation.
     pub fn judge_briefly(&self) -> VerdictKind {
         match &self.calls {
-            DecodedHistory::Register(history) => {
+            DecodedJepsenHistory::Register(history) => {
                 check_briefly(&Register::default(), history, BUDGET)
             }
-            DecodedHistory::Versioned(history) => {
+            DecodedJepsenHistory::Versioned(history) => {
                 check_briefly(&VersionedRegister::default(), history, BUDGET)
             }
-            DecodedHistory::KeyValue(history) => check_briefly(&KeyValue, history, BUDGET),
+            DecodedJepsenHistory::KeyValue(history) => check_briefly(&KeyValue, history, BUDGET),
         }
     }
 
     /// Returns the number of calls.
     pub fn len(&self) -> usize {
         match &self.calls {
-            DecodedHistory::Register(history) => history.len(),
-            DecodedHistory::Versioned(history) => history.len(),
-            DecodedHistory::KeyValue(history) => history.len(),
+            DecodedJepsenHistory::Register(history) => history.len(),
+            DecodedJepsenHistory::Versioned(history) => history.len(),
+            DecodedJepsenHistory::KeyValue(history) => history.len(),
         }
     }
 
@@ -106,17 +108,17 @@ fn decode_utf8(file: &Path, bytes: Vec<u8>) -> Result<String, HistoryError> {
             _ => "not text: the bytes are not UTF-8",
         };
         let before = String::from_utf8_lossy(&bytes[..at]);
-        ParseError::new(at, what).in_file(file, &before)
+        JepsenParseError::new(at, what).in_file(file, &before)
     })
 }
 
-fn parse(text: &str, object: Option<Object>) -> Result<Recording, ParseError> {
+fn parse(text: &str, object: Option<Object>) -> Result<Recording, JepsenParseError> {
     if text.trim().is_empty() {
-        return Err(ParseError::new(0, "the file is empty"));
+        return Err(JepsenParseError::new(0, "the file is empty"));
     }
     let format = Format::of(text).ok_or_else(|| {
         let what = "unrecognised format: expected a Gatehouse history, EDN or a Jepsen log";
-        ParseError::new(0, what)
+        JepsenParseError::new(0, what)
     })?;
     let mut events = format.events(text)?;
     // If values have both a key and a version, the key comes first.
@@ -127,18 +129,19 @@ fn parse(text: &str, object: Option<Object>) -> Result<Recording, ParseError> {
     }
     let object = object.unwrap_or_else(|| Object::guess(&events));
     object.check_supports(&events)?;
-    let calls = match object {
-        Object::Register | Object::CasRegister if has_versions => {
-            let decoder = VersionedRegisterDecoder(RegisterDecoder(format));
-            DecodedHistory::Versioned(build_history(text, &events, &decoder)?)
-        }
-        Object::Register | Object::CasRegister => {
-            DecodedHistory::Register(build_history(text, &events, &RegisterDecoder(format))?)
-        }
-        Object::KeyValue => {
-            DecodedHistory::KeyValue(build_history(text, &events, &KeyValueDecoder)?)
-        }
-    };
+    let calls =
+        match object {
+            Object::Register | Object::CasRegister if has_versions => {
+                let decoder = VersionedRegisterEventDecoder(RegisterEventDecoder(format));
+                DecodedJepsenHistory::Versioned(build_history(text, &events, &decoder)?)
+            }
+            Object::Register | Object::CasRegister => DecodedJepsenHistory::Register(
+                build_history(text, &events, &RegisterEventDecoder(format))?,
+            ),
+            Object::KeyValue => {
+                DecodedJepsenHistory::KeyValue(build_history(text, &events, &KeyValueEventDecoder)?)
+            }
+        };
     Ok(Recording {
         format,
         object,

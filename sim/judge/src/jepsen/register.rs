@@ -1,27 +1,27 @@
 //! Decodes `:read`, `:write` and `:cas` events as calls to registers.
 
-use super::calls::{CallCompletion, EventDecoder};
-use super::edn::{EdnForm, EdnValue};
-use super::event::{EventType, JepsenEvent, abbreviate};
+use super::calls::{JepsenCallResult, JepsenEventDecoder};
+use super::edn::{EdnValue, EdnValueWithOffset};
+use super::event::{JepsenEvent, JepsenEventType, abbreviate};
 use super::format::Format;
 use super::keys::key;
-use super::parse_error::ParseError;
+use super::parse_error::JepsenParseError;
 use crate::objects::{Register, RegisterAct, RegisterAnswer, RegisterCall};
 use crate::text::Text;
 
 /// Decodes Jepsen's `:read`, `:write` and `:cas` events as calls to a register. The field holds the file format of the
 /// history.
-pub(super) struct RegisterDecoder(pub(super) Format);
+pub(super) struct RegisterEventDecoder(pub(super) Format);
 
-impl EventDecoder<Register> for RegisterDecoder {
-    fn decode_call(&self, event: &JepsenEvent<'_>) -> Result<RegisterCall, ParseError> {
+impl JepsenEventDecoder<Register> for RegisterEventDecoder {
+    fn decode_call(&self, event: &JepsenEvent<'_>) -> Result<RegisterCall, JepsenParseError> {
         let act = match event.f.as_ref() {
             "write" => RegisterAct::Write(value(event.required_value()?)),
             "cas" => {
                 let Some((from, to)) = pair(event.value.as_ref()) else {
                     let at = event.value.as_ref().map_or(event.at, |value| value.at);
                     let what = "`:cas` needs an expected and a new value, such as [1 2]";
-                    return Err(ParseError::new(at, what));
+                    return Err(JepsenParseError::new(at, what));
                 };
                 RegisterAct::Cas { from, to }
             }
@@ -35,17 +35,17 @@ impl EventDecoder<Register> for RegisterDecoder {
         &self,
         begun: &JepsenEvent<'_>,
         ended: &JepsenEvent<'_>,
-    ) -> Result<CallCompletion<RegisterAnswer>, ParseError> {
-        if ended.stage == EventType::Fail {
+    ) -> Result<JepsenCallResult<RegisterAnswer>, JepsenParseError> {
+        if ended.stage == JepsenEventType::Fail {
             // In a log, a failed `:cas` with only its two values means that the comparison failed.
             let compared = self.0 == Format::Log && begun.f == "cas";
             return Ok(match pair(ended.value.as_ref()).filter(|_| compared) {
-                Some(_) => CallCompletion::Answer(RegisterAnswer::Other),
-                None => CallCompletion::Withdrawn,
+                Some(_) => JepsenCallResult::Answer(RegisterAnswer::Other),
+                None => JepsenCallResult::Withdrawn,
             });
         }
         if begun.f == "read" {
-            return Ok(CallCompletion::Answer(RegisterAnswer::Value(value(
+            return Ok(JepsenCallResult::Answer(RegisterAnswer::Value(value(
                 ended.required_value()?,
             ))));
         }
@@ -58,18 +58,18 @@ impl EventDecoder<Register> for RegisterDecoder {
                     abbreviate(&invoked.canonical()),
                     abbreviate(&completed.canonical())
                 );
-                Err(ParseError::new(completed.at, what))
+                Err(JepsenParseError::new(completed.at, what))
             }
-            _ => Ok(CallCompletion::Answer(RegisterAnswer::Done)),
+            _ => Ok(JepsenCallResult::Answer(RegisterAnswer::Done)),
         }
     }
 }
 
-fn value(form: &EdnForm<'_>) -> Text {
+fn value(form: &EdnValueWithOffset<'_>) -> Text {
     form.canonical().as_ref().into()
 }
 
-fn pair(form: Option<&EdnForm<'_>>) -> Option<(Text, Text)> {
+fn pair(form: Option<&EdnValueWithOffset<'_>>) -> Option<(Text, Text)> {
     match &form?.kind {
         EdnValue::List(forms) => match forms.as_slice() {
             [from, to] => Some((value(from), value(to))),

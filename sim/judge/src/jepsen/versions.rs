@@ -1,11 +1,11 @@
 //! Decodes register values that are `[version value]` pairs, as in Jepsen's etcd test. For example, a request has `[nil
 //! 3]` and its response has `[7 3]`.
 
-use super::calls::{CallCompletion, EventDecoder};
+use super::calls::{JepsenCallResult, JepsenEventDecoder};
 use super::edn::EdnValue;
-use super::event::{EventType, JepsenEvent};
-use super::parse_error::ParseError;
-use super::register::RegisterDecoder;
+use super::event::{JepsenEvent, JepsenEventType};
+use super::parse_error::JepsenParseError;
+use super::register::RegisterEventDecoder;
 use crate::objects::{Register, RegisterCall, VersionedAnswer, VersionedRegister};
 
 /// If every event's value is a `[version value]` pair, splits each pair into the event's version and value. Returns
@@ -34,36 +34,36 @@ fn may_have_version(event: &JepsenEvent<'_>) -> bool {
         _ => None,
     });
     match (event.stage, pair) {
-        (EventType::Invoke, Some([version, _])) => version.is_nil(),
-        (EventType::Invoke, None) => false,
-        (EventType::Ok, Some([version, _])) => {
+        (JepsenEventType::Invoke, Some([version, _])) => version.is_nil(),
+        (JepsenEventType::Invoke, None) => false,
+        (JepsenEventType::Ok, Some([version, _])) => {
             version.is_nil() || version.canonical().parse::<u64>().is_ok()
         }
-        (EventType::Ok, None) => false,
-        (EventType::Fail | EventType::Info, _) => true,
+        (JepsenEventType::Ok, None) => false,
+        (JepsenEventType::Fail | JepsenEventType::Info, _) => true,
     }
 }
 
 /// Decodes the Jepsen events of a register whose values are `[version value]` pairs.
-pub(super) struct VersionedRegisterDecoder(pub(super) RegisterDecoder);
+pub(super) struct VersionedRegisterEventDecoder(pub(super) RegisterEventDecoder);
 
-impl EventDecoder<VersionedRegister> for VersionedRegisterDecoder {
-    fn decode_call(&self, event: &JepsenEvent<'_>) -> Result<RegisterCall, ParseError> {
-        EventDecoder::<Register>::decode_call(&self.0, event)
+impl JepsenEventDecoder<VersionedRegister> for VersionedRegisterEventDecoder {
+    fn decode_call(&self, event: &JepsenEvent<'_>) -> Result<RegisterCall, JepsenParseError> {
+        JepsenEventDecoder::<Register>::decode_call(&self.0, event)
     }
 
     fn decode_completion(
         &self,
         begun: &JepsenEvent<'_>,
         ended: &JepsenEvent<'_>,
-    ) -> Result<CallCompletion<VersionedAnswer>, ParseError> {
+    ) -> Result<JepsenCallResult<VersionedAnswer>, JepsenParseError> {
         let version = ended.version;
         Ok(
-            match EventDecoder::<Register>::decode_completion(&self.0, begun, ended)? {
-                CallCompletion::Answer(told) => {
-                    CallCompletion::Answer(VersionedAnswer { told, version })
+            match JepsenEventDecoder::<Register>::decode_completion(&self.0, begun, ended)? {
+                JepsenCallResult::Answer(told) => {
+                    JepsenCallResult::Answer(VersionedAnswer { told, version })
                 }
-                CallCompletion::Withdrawn => CallCompletion::Withdrawn,
+                JepsenCallResult::Withdrawn => JepsenCallResult::Withdrawn,
             },
         )
     }

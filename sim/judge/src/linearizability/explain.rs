@@ -6,7 +6,7 @@ use super::history::{CallOutcome, History, RecordedCall};
 use super::minimise::{Counterexample, minimise};
 use super::model::Model;
 use super::partition::HistoryPartition;
-use super::search::{PartitionSearch, REJECTING_STATES_MAX};
+use super::search::{HistoryPartitionSearch, REJECTING_STATES_MAX};
 use crate::verdict::Verdict;
 
 /// Maximum number of calls that the explanation of a violation lists. Each call takes one line.
@@ -23,7 +23,7 @@ pub(super) fn explain<M: Model>(
 ) -> Verdict {
     let id = part.calls[blocked].id;
     let call = &history.calls[id];
-    let mut search = PartitionSearch::new(model, part, budget).watching(blocked);
+    let mut search = HistoryPartitionSearch::new(model, part, budget).watching(blocked);
     search.run();
     let states_seen: Vec<String> = search
         .rejecting_states()

@@ -9,7 +9,7 @@ use super::budget::Budget;
 use super::history::{CallOutcome, History};
 use super::model::Model;
 use super::partition::HistoryPartition;
-use super::search::{PartitionSearch, PartitionSearchResult};
+use super::search::{HistoryPartitionSearch, HistoryPartitionSearchResult};
 use std::collections::BTreeSet;
 
 /// Work limits for one trial of the minimiser. A trial tests whether a subset of the calls can be linearized. The
@@ -46,7 +46,7 @@ pub(super) fn minimise<M: Model>(
     blocked: usize,
 ) -> Counterexample {
     let mut minimiser = HistoryMinimiser::new(model, history, ids);
-    if minimiser.trial(&BTreeSet::from([blocked])) == SubsetSearchResult::NotLinearizable {
+    if minimiser.trial(&BTreeSet::from([blocked])) == CallSubsetLinearizability::NotLinearizable {
         let (ids, is_minimal) = (vec![blocked], true);
         return Counterexample { ids, is_minimal };
     }
@@ -83,7 +83,7 @@ pub(super) fn find_impossible_response<M: Model>(
         if !seen.insert(model.tell(&call.call, Some(answer))) {
             continue;
         }
-        if minimiser.trial(&BTreeSet::from([*id])) == SubsetSearchResult::NotLinearizable {
+        if minimiser.trial(&BTreeSet::from([*id])) == CallSubsetLinearizability::NotLinearizable {
             return Some(*id);
         }
         if minimiser.steps_left == 0 {
@@ -95,7 +95,7 @@ pub(super) fn find_impossible_response<M: Model>(
 
 /// Result of testing whether a subset of the calls can be linearized.
 #[derive(PartialEq, Eq)]
-enum SubsetSearchResult {
+enum CallSubsetLinearizability {
     Linearizable,
     NotLinearizable,
     OverBudget,
@@ -128,7 +128,7 @@ impl<'h, M: Model> HistoryMinimiser<'h, M> {
                 .iter()
                 .copied()
                 .collect();
-            if self.trial(&last) == SubsetSearchResult::NotLinearizable {
+            if self.trial(&last) == CallSubsetLinearizability::NotLinearizable {
                 return last;
             }
             length *= 2;
@@ -146,8 +146,8 @@ impl<'h, M: Model> HistoryMinimiser<'h, M> {
             .filter(|id| *id == blocked || !self.is_read(*id))
             .collect();
         match self.trial(&written) {
-            SubsetSearchResult::NotLinearizable => written,
-            SubsetSearchResult::Linearizable | SubsetSearchResult::OverBudget => set,
+            CallSubsetLinearizability::NotLinearizable => written,
+            CallSubsetLinearizability::Linearizable | CallSubsetLinearizability::OverBudget => set,
         }
     }
 
@@ -170,9 +170,9 @@ impl<'h, M: Model> HistoryMinimiser<'h, M> {
                     .filter(|id| !chunk.contains(id))
                     .collect();
                 match self.trial(&smaller) {
-                    SubsetSearchResult::Linearizable => {}
-                    SubsetSearchResult::NotLinearizable => set = smaller,
-                    SubsetSearchResult::OverBudget => is_minimal = false,
+                    CallSubsetLinearizability::Linearizable => {}
+                    CallSubsetLinearizability::NotLinearizable => set = smaller,
+                    CallSubsetLinearizability::OverBudget => is_minimal = false,
                 }
             }
             if self.steps_left == 0 {
@@ -197,11 +197,11 @@ impl<'h, M: Model> HistoryMinimiser<'h, M> {
 
     /// Tests whether the calls in `set` can be linearized. The responses of all calls outside `set` are ignored, as if
     /// their outcomes were unknown.
-    fn trial(&mut self, set: &BTreeSet<usize>) -> SubsetSearchResult {
+    fn trial(&mut self, set: &BTreeSet<usize>) -> CallSubsetLinearizability {
         let part =
             HistoryPartition::new(self.model, self.history, self.ids, |id| set.contains(&id));
         let steps = TRIAL_BUDGET.steps.min(self.steps_left);
-        let mut search = PartitionSearch::new(
+        let mut search = HistoryPartitionSearch::new(
             self.model,
             &part,
             Budget {
@@ -214,9 +214,11 @@ impl<'h, M: Model> HistoryMinimiser<'h, M> {
         let cost = search.steps() + self.ids.len() as u64;
         self.steps_left = self.steps_left.saturating_sub(cost);
         match result {
-            PartitionSearchResult::Linearizable => SubsetSearchResult::Linearizable,
-            PartitionSearchResult::NotLinearizable { .. } => SubsetSearchResult::NotLinearizable,
-            PartitionSearchResult::OverBudget => SubsetSearchResult::OverBudget,
+            HistoryPartitionSearchResult::Linearizable => CallSubsetLinearizability::Linearizable,
+            HistoryPartitionSearchResult::NotLinearizable { .. } => {
+                CallSubsetLinearizability::NotLinearizable
+            }
+            HistoryPartitionSearchResult::OverBudget => CallSubsetLinearizability::OverBudget,
         }
     }
 }

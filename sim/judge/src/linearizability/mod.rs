@@ -21,14 +21,14 @@ mod tests;
 
 pub use budget::Budget;
 pub use history::{History, Pending};
-pub(crate) use list::IndexList;
+pub(crate) use list::IndexLinkedList;
 pub use model::Model;
 
 use crate::verdict::{Verdict, VerdictKind};
 use explain::explain;
 use minimise::find_impossible_response;
 use partition::{HistoryPartition, group_by_part};
-use search::{PartitionSearch, PartitionSearchResult};
+use search::{HistoryPartitionSearch, HistoryPartitionSearchResult};
 
 /// Default limits on the work that [`check`] does for one history. They allow a few seconds of searching and a few
 /// hundred megabytes of memory.
@@ -142,15 +142,15 @@ fn search_partitions<'p, 'h, M: Model>(
         let mut hard = Vec::new();
         for part in undecided_parts {
             let steps = step_limit.min(steps_left);
-            let mut search = PartitionSearch::new(model, part, Budget { steps, ..budget });
+            let mut search = HistoryPartitionSearch::new(model, part, Budget { steps, ..budget });
             let result = search.run();
             steps_left = steps_left.saturating_sub(search.steps());
             match result {
-                PartitionSearchResult::Linearizable => {}
-                PartitionSearchResult::NotLinearizable { blocked } => {
+                HistoryPartitionSearchResult::Linearizable => {}
+                HistoryPartitionSearchResult::NotLinearizable { blocked } => {
                     return LinearizabilityOutcome::NotLinearizable { part, blocked };
                 }
-                PartitionSearchResult::OverBudget => hard.push(part),
+                HistoryPartitionSearchResult::OverBudget => hard.push(part),
             }
         }
         undecided_parts = hard;

@@ -11,9 +11,9 @@ use std::collections::BTreeMap;
 /// separately from the other partitions.
 pub(super) struct HistoryPartition<'h, M: Model> {
     /// All calls, in the order in which they were sent.
-    pub(super) calls: Vec<PartitionCall<'h, M>>,
+    pub(super) calls: Vec<CallInHistoryPartition<'h, M>>,
     /// Invocation and response events of the calls with a known outcome, in real-time order.
-    pub(super) events: Vec<CallEvent>,
+    pub(super) events: Vec<CallStartOrEndEvent>,
     /// The calls that have an unknown outcome and may change the state. They are optional, because the linearization
     /// may leave them out. Each element is an index into `calls`. The list is in the order in which the calls were
     /// sent.
@@ -27,7 +27,7 @@ pub(super) struct HistoryPartition<'h, M: Model> {
 }
 
 /// One call of a history partition, together with the data that the linearizability search needs about the call.
-pub(super) struct PartitionCall<'h, M: Model> {
+pub(super) struct CallInHistoryPartition<'h, M: Model> {
     /// Index of the call in the history.
     pub(super) id: usize,
     pub(super) call: &'h M::Call,
@@ -53,7 +53,7 @@ pub(super) struct PartitionCall<'h, M: Model> {
 /// The start or the end of one call, that is, its invocation or its response. Only calls with a known outcome have
 /// these events.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct CallEvent {
+pub(super) struct CallStartOrEndEvent {
     pub(super) call: usize,
     pub(super) is_end: bool,
     /// Index of the other event of the same call. If this event is the invocation, the other event is the response, and
@@ -112,7 +112,7 @@ impl<'h, M: Model> HistoryPartition<'h, M> {
                 }
                 _ => None,
             };
-            part.calls.push(PartitionCall {
+            part.calls.push(CallInHistoryPartition {
                 id: *id,
                 call: &recorded.call,
                 answer,
@@ -131,7 +131,7 @@ impl<'h, M: Model> HistoryPartition<'h, M> {
                 part.events[other].other = position;
             }
             begun[*call] = position;
-            part.events.push(CallEvent {
+            part.events.push(CallStartOrEndEvent {
                 call: *call,
                 is_end: *is_end,
                 other,

@@ -15,9 +15,9 @@
 //! The search uses an explicit stack of frames, so that long histories cannot overflow the call stack.
 
 use super::budget::Budget;
-use super::list::IndexList;
+use super::list::IndexLinkedList;
 use super::model::Model;
-use super::partition::{CallEvent, HistoryPartition, PartitionCall};
+use super::partition::{CallInHistoryPartition, CallStartOrEndEvent, HistoryPartition};
 use crate::random::Rng;
 use std::collections::BTreeMap;
 use std::collections::btree_map;
@@ -27,7 +27,7 @@ use xxhash_rust::xxh3::Xxh3;
 /// Result of the search for a linearization of one partition of a history. A partition holds the calls to one
 /// independent object, such as one key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum PartitionSearchResult {
+pub(super) enum HistoryPartitionSearchResult {
     /// The calls have an order that explains every response.
     Linearizable,
     /// The calls cannot be linearized. The search could order every call that returned before the call `blocked`
@@ -73,21 +73,21 @@ struct BacktrackFrame<S> {
 enum NextCallCursor {
     /// The search continues with the calls that have a known outcome. The value is the index of the next event to look
     /// at, in the partition's list of events.
-    Required(usize),
+    KnownOutcome(usize),
     /// The search continues with the calls that have an unknown outcome. The first value is the position of the next
     /// call to try in the list of these calls. The second value is the index of an event. The search may try only calls
     /// that were sent before this event.
-    Optional(usize, usize),
+    UnknownOutcome(usize, usize),
 }
 
 /// A search for a linearization of one partition of a history. A partition holds the calls to one independent object,
 /// such as one key.
-pub(super) struct PartitionSearch<'p, 'h, M: Model> {
+pub(super) struct HistoryPartitionSearch<'p, 'h, M: Model> {
     model: &'p M,
     part: &'p HistoryPartition<'h, M>,
     /// The events that the search still has to process. These are the invocations and responses of the calls that are
     /// not yet in the linearization. Only calls with a known outcome have such events.
-    waiting: IndexList,
+    waiting: IndexLinkedList,
     /// The linearization that the search has built so far. Each element is an index into the partition's list of calls.
     order: Vec<usize>,
     /// A random number for each call, which serves to hash a set of calls (Zobrist hashing).
@@ -114,16 +114,16 @@ pub(super) struct PartitionSearch<'p, 'h, M: Model> {
     rejecting_states: Vec<M::State>,
 }
 
-impl<'p, 'h, M: Model> PartitionSearch<'p, 'h, M> {
+impl<'p, 'h, M: Model> HistoryPartitionSearch<'p, 'h, M> {
     /// Creates a search for a linearization of the calls in `part`. The search does not start until `run` is called.
     pub(super) fn new(model: &'p M, part: &'p HistoryPartition<'h, M>, budget: Budget) -> Self {
         let moments: Vec<usize> = (0..part.events.len()).collect();
         let mut rng = Rng(part.calls.len() as u64);
         let hash = |_| (u128::from(rng.next_u64()) << 64) | u128::from(rng.next_u64());
-        PartitionSearch {
+        HistoryPartitionSearch {
             model,
             part,
-            waiting: IndexList::of(&moments, moments.len()),
+            waiting: IndexLinkedList::of(&moments, moments.len()),
             order: Vec::with_capacity(part.calls.len()),
             call_hashes: (0..part.calls.len()).map(hash).collect(),
             placed_hash: 0,
@@ -157,29 +157,29 @@ impl<'p, 'h, M: Model> PartitionSearch<'p, 'h, M> {
     }
 
     /// Runs the search until it has a result or exhausts its budget.
-    pub(super) fn run(&mut self) -> PartitionSearchResult {
+    pub(super) fn run(&mut self) -> HistoryPartitionSearchResult {
         let mut frames: Vec<BacktrackFrame<M::State>> = Vec::new();
         let (mut state, mut is_idle) = (self.model.begin(), false);
         let mut is_viable = self.place_valid_reads(&state);
         loop {
             let Some(first) = self.waiting.first() else {
-                return PartitionSearchResult::Linearizable;
+                return HistoryPartitionSearchResult::Linearizable;
             };
             if is_viable && self.visit(&state) {
                 frames.push(BacktrackFrame {
                     state,
                     length: self.order.len(),
-                    cursor: NextCallCursor::Required(first),
+                    cursor: NextCallCursor::KnownOutcome(first),
                     follows_optional: is_idle,
                 });
             }
             loop {
                 if self.steps > self.budget.steps || self.visited_size > self.budget.states {
-                    return PartitionSearchResult::OverBudget;
+                    return HistoryPartitionSearchResult::OverBudget;
                 }
                 let Some((frame, path)) = frames.split_last_mut() else {
                     let blocked = self.part.events[self.furthest].call;
-                    return PartitionSearchResult::NotLinearizable { blocked };
+                    return HistoryPartitionSearchResult::NotLinearizable { blocked };
                 };
                 self.backtrack_to(frame.length);
                 let before = path.last().filter(|_| frame.follows_optional);
@@ -211,18 +211,20 @@ impl<'p, 'h, M: Model> PartitionSearch<'p, 'h, M> {
     ) -> Option<(usize, M::State)> {
         loop {
             let call = match frame.cursor {
-                NextCallCursor::Required(at) => {
+                NextCallCursor::KnownOutcome(at) => {
                     let event = self.part.events[at];
                     let after = self.waiting.after(at).filter(|_| !event.is_end);
-                    frame.cursor =
-                        after.map_or(NextCallCursor::Optional(0, at), NextCallCursor::Required);
+                    frame.cursor = after.map_or(
+                        NextCallCursor::UnknownOutcome(0, at),
+                        NextCallCursor::KnownOutcome,
+                    );
                     let is_write = self.part.calls[event.call].is_write;
                     if event.is_end || (is_write && before.is_some()) {
                         continue;
                     }
                     event.call
                 }
-                NextCallCursor::Optional(index, deadline) => {
+                NextCallCursor::UnknownOutcome(index, deadline) => {
                     // A write directly after an optional call that no read has observed makes that call unnecessary.
                     let optional = match before {
                         Some(_) => &self.part.dependent,
@@ -232,7 +234,7 @@ impl<'p, 'h, M: Model> PartitionSearch<'p, 'h, M> {
                     if self.part.calls[call].sent > deadline {
                         return None;
                     }
-                    frame.cursor = NextCallCursor::Optional(index + 1, deadline);
+                    frame.cursor = NextCallCursor::UnknownOutcome(index + 1, deadline);
                     if !self.is_eligible(call) {
                         self.steps += 1;
                         continue;
@@ -289,7 +291,7 @@ impl<'p, 'h, M: Model> PartitionSearch<'p, 'h, M> {
     fn place_valid_reads(&mut self, state: &M::State) -> bool {
         let mut next = self.waiting.first();
         while let Some(at) = next {
-            let CallEvent {
+            let CallStartOrEndEvent {
                 call,
                 is_end,
                 other,
@@ -318,7 +320,7 @@ impl<'p, 'h, M: Model> PartitionSearch<'p, 'h, M> {
     }
 
     fn can_reach(&self, state: &M::State, read: usize) -> bool {
-        let PartitionCall { call, answer, .. } = &self.part.calls[read];
+        let CallInHistoryPartition { call, answer, .. } = &self.part.calls[read];
         answer.is_none_or(|answer| self.model.can_reach(state, call, answer))
     }
 

@@ -13,7 +13,7 @@ const WRITES_IN_FLIGHT: usize = 8;
 
 /// A client call, together with the facts that the coverage counter needs about it. An example of such a fact is which
 /// members were down when the call was sent.
-struct TrackedCall<'h> {
+struct CallTrackedForCoverage<'h> {
     member: u64,
     op: &'h Op,
     /// Call number of the login whose token the call presents, if any.
@@ -30,10 +30,13 @@ struct TrackedCall<'h> {
     is_user_deleted: bool,
 }
 
-impl TrackedCall<'_> {
+impl CallTrackedForCoverage<'_> {
     /// Returns the user that the call's token belongs to. The user is looked up in `calls`, in the login that issued
     /// the token.
-    fn token_user<'c>(&self, calls: &BTreeMap<u64, TrackedCall<'c>>) -> Option<&'c Text> {
+    fn token_user<'c>(
+        &self,
+        calls: &BTreeMap<u64, CallTrackedForCoverage<'c>>,
+    ) -> Option<&'c Text> {
         match calls.get(&self.token?)?.op {
             Op::Login { user, .. } => Some(user),
             _ => None,
@@ -59,7 +62,7 @@ pub(super) struct CoverageCounter<'h> {
     signed: BTreeMap<u64, &'h Signed>,
     clocks: MemberClocks,
     counts: BTreeMap<Mark, u64>,
-    calls: BTreeMap<u64, TrackedCall<'h>>,
+    calls: BTreeMap<u64, CallTrackedForCoverage<'h>>,
     /// For each request id in a raft proposal, the number of the client call that the proposal belongs to.
     requests: BTreeMap<u64, u64>,
     /// Log index of each login, by the login's call number.
@@ -153,7 +156,7 @@ impl<'h> CoverageCounter<'h> {
     fn invoke(&mut self, number: u64, member: u64, token: Option<u64>, op: &'h Op) {
         let index = token.and_then(|login| self.logins.get(&login).copied());
         let reached = self.applied_indices.get(&member).copied().unwrap_or(0);
-        let call = TrackedCall {
+        let call = CallTrackedForCoverage {
             member,
             op,
             token,
@@ -224,7 +227,7 @@ impl<'h> CoverageCounter<'h> {
         }
     }
 
-    fn login_marks(&self, call: &TrackedCall<'_>) -> [Option<Mark>; 2] {
+    fn login_marks(&self, call: &CallTrackedForCoverage<'_>) -> [Option<Mark>; 2] {
         let down_throughout = call.down.intersection(&self.down).count() as u64;
         let spans_election = self.elections > call.elections;
         [
@@ -234,7 +237,7 @@ impl<'h> CoverageCounter<'h> {
         ]
     }
 
-    fn token_marks(&self, call: &TrackedCall<'_>) -> [Option<Mark>; 2] {
+    fn token_marks(&self, call: &CallTrackedForCoverage<'_>) -> [Option<Mark>; 2] {
         let issuer = call.token.and_then(|login| self.calls.get(&login));
         let is_other_member = issuer.is_some_and(|login| login.member != call.member);
         [
@@ -367,14 +370,14 @@ impl<'h> CoverageCounter<'h> {
         }
     }
 
-    fn open_calls(&self) -> impl Iterator<Item = &TrackedCall<'h>> {
+    fn open_calls(&self) -> impl Iterator<Item = &CallTrackedForCoverage<'h>> {
         self.calls.values().filter(|call| call.is_open)
     }
 
     /// Returns the call numbers of the auth changes that `user` has sent and that are still in flight. An auth change
     /// modifies users or roles, or turns auth on or off.
     fn admin_calls_of(&self, user: &Text) -> Vec<u64> {
-        let is_users_change = |call: &TrackedCall<'_>| {
+        let is_users_change = |call: &CallTrackedForCoverage<'_>| {
             call.is_open && changes_auth(call.op) && call.token_user(&self.calls) == Some(user)
         };
         let calls = self.calls.iter();

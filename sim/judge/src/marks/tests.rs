@@ -12,7 +12,7 @@ use crate::record::{
 /// Builds a history for the tests of coverage counting. Each event is one millisecond after the previous event. While
 /// the field `frozen` is true, time does not advance.
 #[derive(Default)]
-struct CoverageScript {
+struct CoverageHistoryBuilder {
     events: Vec<Event>,
     now_us: u64,
     calls: u64,
@@ -23,7 +23,7 @@ struct CoverageScript {
     has_stale_auth_revision: bool,
 }
 
-impl CoverageScript {
+impl CoverageHistoryBuilder {
     fn push(&mut self, what: What) {
         if !self.frozen {
             self.now_us += 1000;
@@ -119,8 +119,8 @@ impl CoverageScript {
 
     /// Returns a history builder for a cluster that has auth enabled. The user `alice` has the role `writer`, which may
     /// read and write the key range `[a, b)`.
-    fn with_auth() -> CoverageScript {
-        let mut script = CoverageScript::default();
+    fn with_auth() -> CoverageHistoryBuilder {
+        let mut script = CoverageHistoryBuilder::default();
         for op in [
             user_add("root"),
             grant("root", "root"),
@@ -234,7 +234,7 @@ fn unavailable(message: &str) -> Outcome {
 /// Asserts which coverage points the history in `script` reaches. Each coverage point in `expected` must be reached the
 /// given number of times. No other coverage point may be reached.
 #[track_caller]
-fn check(script: CoverageScript, expected: &[(Mark, u64)]) {
+fn check(script: CoverageHistoryBuilder, expected: &[(Mark, u64)]) {
     let marks = script.marks();
     assert_eq!(marks.len(), Mark::ALL.len());
     for mark in Mark::ALL {
@@ -249,7 +249,7 @@ fn check(script: CoverageScript, expected: &[(Mark, u64)]) {
 
 #[test]
 fn coverage_counts_installed_snapshots_but_not_sent_ones() {
-    let mut script = CoverageScript::default();
+    let mut script = CoverageHistoryBuilder::default();
     script.push(What::SnapshotSent {
         member: 1,
         to: 3,
@@ -269,7 +269,7 @@ fn coverage_counts_installed_snapshots_but_not_sent_ones() {
 
 #[test]
 fn coverage_counts_each_login_retry() {
-    let mut script = CoverageScript::with_auth();
+    let mut script = CoverageHistoryBuilder::with_auth();
     let call = script.send(1, None, login("alice"));
     script.commit(call, "again");
     script.commit(call, "again");
@@ -279,8 +279,8 @@ fn coverage_counts_each_login_retry() {
 }
 
 #[test]
-fn coverage_counts_auth_changes_only_during_accepted_kv_calls() {
-    let mut script = CoverageScript::with_auth();
+fn coverage_counts_a_concurrent_auth_change_only_for_accepted_kv_calls() {
+    let mut script = CoverageHistoryBuilder::with_auth();
     let alice = script.log_in(1, "alice");
     script.execute(1, Some(alice), put());
     script.has_stale_auth_revision = true;
@@ -294,8 +294,8 @@ fn coverage_counts_auth_changes_only_during_accepted_kv_calls() {
 }
 
 #[test]
-fn coverage_counts_tokens_used_on_another_member() {
-    let mut script = CoverageScript::with_auth();
+fn coverage_counts_a_token_used_on_a_member_that_did_not_issue_it() {
+    let mut script = CoverageHistoryBuilder::with_auth();
     let alice = script.log_in(1, "alice");
     script.execute(1, Some(alice), put());
     script.execute(2, Some(alice), put());
@@ -305,8 +305,8 @@ fn coverage_counts_tokens_used_on_another_member() {
 }
 
 #[test]
-fn coverage_counts_calls_that_wait_for_a_member_to_apply_the_login() {
-    let mut script = CoverageScript::with_auth();
+fn coverage_counts_a_call_that_waits_for_its_token_to_replicate() {
+    let mut script = CoverageHistoryBuilder::with_auth();
     let alice = script.log_in(3, "alice");
     let call = script.send(3, Some(alice), get());
     script.catch_up(3);
@@ -317,8 +317,8 @@ fn coverage_counts_calls_that_wait_for_a_member_to_apply_the_login() {
 }
 
 #[test]
-fn coverage_counts_token_wait_timeouts_only_on_lagging_members() {
-    let mut script = CoverageScript::with_auth();
+fn coverage_counts_a_token_timeout_only_if_the_member_still_lags() {
+    let mut script = CoverageHistoryBuilder::with_auth();
     let alice = script.log_in(3, "alice");
     let calls: Vec<u64> = (0..3).map(|_| script.send(3, Some(alice), get())).collect();
     script.respond(calls[0], unavailable("etcdserver: no leader"));
@@ -331,7 +331,7 @@ fn coverage_counts_token_wait_timeouts_only_on_lagging_members() {
 #[test]
 fn coverage_counts_revocations_with_at_least_eight_writes_in_flight() {
     for (writes, count) in [(7, 0), (8, 1)] {
-        let mut script = CoverageScript::with_auth();
+        let mut script = CoverageHistoryBuilder::with_auth();
         let alice = script.log_in(1, "alice");
         for _ in 0..writes {
             script.send(1, Some(alice), put());
@@ -345,8 +345,8 @@ fn coverage_counts_revocations_with_at_least_eight_writes_in_flight() {
 }
 
 #[test]
-fn coverage_ignores_revocations_after_all_writes_have_completed() {
-    let mut script = CoverageScript::with_auth();
+fn coverage_does_not_count_a_revocation_with_no_writes_in_flight() {
+    let mut script = CoverageHistoryBuilder::with_auth();
     let alice = script.log_in(1, "alice");
     for _ in 0..8 {
         script.execute(1, Some(alice), put());
@@ -356,8 +356,8 @@ fn coverage_ignores_revocations_after_all_writes_have_completed() {
 }
 
 #[test]
-fn coverage_counts_auth_disable_only_while_valid_tokens_exist() {
-    let mut script = CoverageScript::with_auth();
+fn coverage_counts_disabling_auth_only_if_valid_tokens_exist() {
+    let mut script = CoverageHistoryBuilder::with_auth();
     script.log_in(1, "alice");
     script.execute(1, None, Op::AuthDisable {});
     script.execute(1, None, Op::AuthEnable {});
@@ -372,7 +372,11 @@ fn coverage_counts_auth_disable_only_while_valid_tokens_exist() {
 
 /// Commits a log entry that no client proposed, such as a token expiry. The entry gets the result `decision`. The
 /// callback `make` is called once for each member's record of the entry, and fills in the remaining fields.
-fn commit_internal(script: &mut CoverageScript, decision: &str, make: impl Fn(&mut Applied)) {
+fn commit_internal(
+    script: &mut CoverageHistoryBuilder,
+    decision: &str,
+    make: impl Fn(&mut Applied),
+) {
     script.commit(0, decision);
     for event in script.events.iter_mut().rev().take(2) {
         if let What::Applied(applied) = &mut event.what {
@@ -382,8 +386,8 @@ fn commit_internal(script: &mut CoverageScript, decision: &str, make: impl Fn(&m
 }
 
 #[test]
-fn coverage_ignores_auth_disable_after_all_tokens_have_expired() {
-    let mut script = CoverageScript::with_auth();
+fn coverage_does_not_count_disabling_auth_when_all_tokens_have_expired() {
+    let mut script = CoverageHistoryBuilder::with_auth();
     script.log_in(1, "alice");
     let login_index = script.index;
     commit_internal(&mut script, "ok", |applied| {
@@ -399,8 +403,8 @@ fn coverage_ignores_auth_disable_after_all_tokens_have_expired() {
 }
 
 #[test]
-fn coverage_counts_automatic_compactions_unless_they_are_rejected() {
-    let mut script = CoverageScript::default();
+fn coverage_counts_only_accepted_automatic_compactions() {
+    let mut script = CoverageHistoryBuilder::default();
     script.execute(1, None, Op::Compact { revision: 1 });
     for decision in ["ok", "mvcc: required revision has been compacted"] {
         commit_internal(&mut script, decision, |applied| {
@@ -412,7 +416,7 @@ fn coverage_counts_automatic_compactions_unless_they_are_rejected() {
 
 /// Commits a log entry that expires lease 7, provided that the lease was last renewed at log index `renewed_index`.
 /// `revision` is the key-value revision after the entry.
-fn expire_lease(script: &mut CoverageScript, renewed_index: u64, revision: i64) {
+fn expire_lease(script: &mut CoverageHistoryBuilder, renewed_index: u64, revision: i64) {
     commit_internal(script, "ok", |applied| {
         applied.kind = "lease-expire".into();
         applied.kv_revision = revision;
@@ -425,9 +429,9 @@ fn expire_lease(script: &mut CoverageScript, renewed_index: u64, revision: i64) 
 }
 
 #[test]
-fn coverage_counts_lease_expiries_that_delete_keys_or_race_a_renewal() {
+fn coverage_counts_lease_expiries_that_delete_keys_or_lose_to_a_renewal() {
     let granted = || {
-        let mut script = CoverageScript::default();
+        let mut script = CoverageHistoryBuilder::default();
         script.execute(1, None, Op::LeaseGrant { lease: 7, ttl: 5 });
         let index = script.index;
         (script, index)
@@ -446,7 +450,7 @@ fn coverage_counts_lease_expiries_that_delete_keys_or_race_a_renewal() {
 
 #[test]
 fn coverage_counts_a_watch_only_if_the_server_cancels_it() {
-    let mut script = CoverageScript::with_auth();
+    let mut script = CoverageHistoryBuilder::with_auth();
     for ended in [Some("etcdserver: permission denied".into()), None] {
         let watch = Op::Watch {
             key: "a".into(),
@@ -469,8 +473,8 @@ fn coverage_counts_a_watch_only_if_the_server_cancels_it() {
 }
 
 #[test]
-fn coverage_counts_auth_enable_only_while_a_read_is_in_flight() {
-    let mut script = CoverageScript::with_auth();
+fn coverage_counts_enabling_auth_only_if_a_read_is_in_flight() {
+    let mut script = CoverageHistoryBuilder::with_auth();
     script.execute(1, None, Op::AuthDisable {});
     // A login is not a read, and AuthEnable has no effect while auth is already enabled.
     script.send(2, None, login("alice"));
@@ -484,7 +488,7 @@ fn coverage_counts_auth_enable_only_while_a_read_is_in_flight() {
 
 #[test]
 fn coverage_counts_logins_in_flight_during_a_leader_change() {
-    let mut script = CoverageScript::with_auth();
+    let mut script = CoverageHistoryBuilder::with_auth();
     script.elect(1);
     script.log_in(1, "alice");
     let call = script.send(1, None, login("alice"));
@@ -496,7 +500,7 @@ fn coverage_counts_logins_in_flight_during_a_leader_change() {
 
 #[test]
 fn coverage_counts_two_auth_changes_applied_at_the_same_time() {
-    let mut script = CoverageScript::with_auth();
+    let mut script = CoverageHistoryBuilder::with_auth();
     let calls = [
         script.send(1, None, user_add("bob")),
         script.send(1, None, user_add("carol")),
@@ -520,8 +524,8 @@ fn coverage_counts_two_auth_changes_applied_at_the_same_time() {
 }
 
 #[test]
-fn coverage_counts_an_admin_user_recreated_during_its_own_call() {
-    let mut script = CoverageScript::with_auth();
+fn coverage_counts_an_admin_recreated_while_its_call_is_in_flight() {
+    let mut script = CoverageHistoryBuilder::with_auth();
     let alice = script.log_in(1, "alice");
     let before = script.send(1, Some(alice), user_add("x"));
     script.respond(before, unavailable("lost"));
@@ -536,7 +540,7 @@ fn coverage_counts_an_admin_user_recreated_during_its_own_call() {
 
 #[test]
 fn coverage_counts_logins_while_a_minority_of_members_is_down() {
-    let mut script = CoverageScript::with_auth();
+    let mut script = CoverageHistoryBuilder::with_auth();
     script.fault("kill n3");
     script.log_in(1, "alice");
     // A member that is down for only part of the login does not count. Neither do two of three members, which are a
@@ -556,7 +560,7 @@ fn coverage_counts_logins_while_a_minority_of_members_is_down() {
 
 #[test]
 fn coverage_counts_disk_faults_and_log_truncations() {
-    let mut script = CoverageScript::with_auth();
+    let mut script = CoverageHistoryBuilder::with_auth();
     script.fault("power of n1 failed between two commits");
     script.fault("power of n1 failed inside a commit");
     script.fault("n2 removed the log's entries 7 to 9");
@@ -575,7 +579,7 @@ fn coverage_counts_disk_faults_and_log_truncations() {
 
 #[test]
 fn coverage_ignores_events_after_the_faults_are_healed() {
-    let mut script = CoverageScript::with_auth();
+    let mut script = CoverageHistoryBuilder::with_auth();
     script.push(What::Healed);
     let call = script.send(1, None, login("alice"));
     script.commit(call, "again");
@@ -583,8 +587,8 @@ fn coverage_ignores_events_after_the_faults_are_healed() {
 }
 
 #[test]
-fn coverage_counts_rejections_of_expired_and_stale_jwts() {
-    let signed = |script: &mut CoverageScript, expires_us| {
+fn coverage_counts_jwts_rejected_for_expiry_or_an_old_auth_revision() {
+    let signed = |script: &mut CoverageHistoryBuilder, expires_us| {
         let call = script.log_in(1, "alice");
         script.push(What::Signed(Box::new(Signed {
             call,
@@ -595,7 +599,7 @@ fn coverage_counts_rejections_of_expired_and_stale_jwts() {
         })));
         call
     };
-    let mut script = CoverageScript::with_auth();
+    let mut script = CoverageHistoryBuilder::with_auth();
     let expired = signed(&mut script, 0);
     let valid = signed(&mut script, 1_000_000);
     let (invalid, old) = (Refusal::InvalidToken, Refusal::OldRevision);
@@ -608,8 +612,8 @@ fn coverage_counts_rejections_of_expired_and_stale_jwts() {
 }
 
 #[test]
-fn coverage_counts_a_leader_that_cannot_sign_jwts() {
-    let mut script = CoverageScript::default();
+fn coverage_counts_electing_a_leader_that_cannot_sign_jwts() {
+    let mut script = CoverageHistoryBuilder::default();
     (1..3).for_each(|member| script.elect(member));
     let header = Header {
         members: 3,

@@ -73,7 +73,7 @@ mod tests {
     }
 
     #[test]
-    fn state_hashes_are_equal_exactly_for_equivalent_states() {
+    fn state_hashes_are_equal_only_if_the_states_are_equivalent() {
         let role = || Op::RoleAdd { role: "r".into() };
         let user = |password: &str| Op::UserAdd {
             user: "u".into(),

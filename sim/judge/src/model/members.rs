@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn member_cannot_be_added_or_removed_twice() {
+    fn adding_or_removing_the_same_member_twice_is_rejected() {
         let remove = |old| Op::MemberRemove { old };
         let answers = changes([add(4, false), add(4, true), remove(2), remove(2), remove(3)]);
         assert_eq!(
@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn only_one_learner_is_allowed_and_only_learners_can_be_promoted() {
+    fn cluster_allows_one_learner_and_promotes_only_learners() {
         let promote = |new| Op::MemberPromote { new };
         let answers = changes([
             add(4, true),

@@ -24,7 +24,7 @@ pub(crate) use keyspace::Keyspace;
 pub(crate) use passwords::PasswordHistory;
 pub use refusal::Refusal;
 pub use span::KeyRange;
-pub(crate) use tokens::{InvalidationCause, IssuedToken};
+pub(crate) use tokens::{IssuedToken, TokenInvalidationCause};
 pub(crate) use watcher::WatcherIdentity;
 
 use crate::record::{AuthStatus, LeaseNote, Op, Reply, Signed, TokenNote, TokenRules};
@@ -377,7 +377,7 @@ impl ReferenceModel {
                 ended.extend(self.tokens.invalidate(
                     note.login_index,
                     index,
-                    InvalidationCause::Expired,
+                    TokenInvalidationCause::Expired,
                 ));
             }
         }

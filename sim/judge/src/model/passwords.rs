@@ -147,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn history_lists_each_credential_epoch_in_which_a_password_was_correct() {
+    fn password_history_finds_every_period_in_which_a_password_was_correct() {
         let model = model();
         let epochs = |password, window| model.passwords().epochs_with("alice", password, window);
         assert_eq!(epochs("old", 0..=20), [2, 4, 6]);
@@ -162,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn password_is_last_valid_at_the_log_index_before_it_changes() {
+    fn password_stays_valid_until_the_log_entry_that_changes_it() {
         let model = model();
         let last = |password, window| model.passwords().last_with("alice", password, window);
         assert_eq!(last("old", 0..=6), Some(4));
@@ -172,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn disabling_auth_starts_a_new_credential_epoch_with_the_same_password() {
+    fn disabling_auth_invalidates_tokens_even_if_the_password_is_unchanged() {
         let mut model = model();
         let root = |op: fn(Text) -> Op| op("root".into());
         let add = root(|user| Op::UserAdd {

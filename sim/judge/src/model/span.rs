@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn key_ranges_detect_adjacency_overlap_and_containment() {
+    fn key_range_methods_detect_touching_and_covering_ranges() {
         let span = |(key, end)| KeyRange::new(key, end);
         for (one, other, touch, cover) in [
             (("a", "c"), ("b", ""), true, true),
@@ -179,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn permission_needs_a_key_and_a_non_empty_range() {
+    fn permission_is_grantable_only_on_a_non_empty_key_and_range() {
         assert!(may_be_granted("a", ""));
         assert!(may_be_granted("a", "\0"));
         assert!(may_be_granted("\0", "\0"));

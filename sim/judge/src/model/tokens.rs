@@ -56,12 +56,12 @@ pub(crate) struct TokenInvalidation {
     /// Index of the log entry that invalidated the token.
     pub index: u64,
     /// Cause of the invalidation.
-    pub cause: InvalidationCause,
+    pub cause: TokenInvalidationCause,
 }
 
 /// The cause of a token's invalidation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum InvalidationCause {
+pub(crate) enum TokenInvalidationCause {
     /// The token was unused for too long.
     Expired,
     /// A new login evicted the token, because the user had reached the limit on tokens per user. The field is the call
@@ -128,7 +128,7 @@ impl TokenTable {
             let Some((_, oldest)) = self.live.get(&token.user).and_then(OrdSet::get_min) else {
                 break;
             };
-            self.invalidate(*oldest, token.index, InvalidationCause::Evicted(login));
+            self.invalidate(*oldest, token.index, TokenInvalidationCause::Evicted(login));
         }
         let order = (token.refreshed_at, token.index);
         let live = self.live.entry(token.user.clone()).or_default();
@@ -148,7 +148,7 @@ impl TokenTable {
             .flat_map(|(_, live)| live.iter().map(|(_, issued)| *issued))
             .collect();
         for issued in ended {
-            self.invalidate(issued, index, InvalidationCause::EpochChanged);
+            self.invalidate(issued, index, TokenInvalidationCause::EpochChanged);
         }
     }
 
@@ -172,7 +172,7 @@ impl TokenTable {
         &mut self,
         issued: u64,
         index: u64,
-        cause: InvalidationCause,
+        cause: TokenInvalidationCause,
     ) -> Option<u64> {
         let token = live_token(&self.logins, &mut self.issued, issued)?;
         token.invalidation = Some(TokenInvalidation { index, cause });
@@ -202,7 +202,7 @@ fn live_token<'t>(
 
 #[cfg(test)]
 mod tests {
-    use super::InvalidationCause;
+    use super::TokenInvalidationCause;
     use crate::model::ReferenceModel;
     use crate::record::{Op, TokenNote, TokenRules};
 
@@ -249,11 +249,14 @@ mod tests {
         log_in(&mut model, 8, "alice");
         assert_eq!(alive(&model), [4, 7, 8]);
         let end = model.token(3).unwrap().invalidation.unwrap();
-        assert_eq!((end.index, end.cause), (8, InvalidationCause::Evicted(8)));
+        assert_eq!(
+            (end.index, end.cause),
+            (8, TokenInvalidationCause::Evicted(8))
+        );
     }
 
     #[test]
-    fn older_token_is_evicted_first_if_two_were_refreshed_together() {
+    fn older_of_two_tokens_refreshed_together_is_evicted_first() {
         let mut model = model(2, 10);
         log_in(&mut model, 3, "alice");
         log_in(&mut model, 4, "alice");
@@ -263,7 +266,7 @@ mod tests {
     }
 
     #[test]
-    fn at_total_token_limit_login_succeeds_only_by_evicting_own_token() {
+    fn total_token_limit_allows_only_logins_that_evict_a_token() {
         let mut model = model(2, 3);
         for (index, user) in [(3, "alice"), (4, "alice"), (5, "bob")] {
             assert!(model.can_issue_token(user));
@@ -279,7 +282,7 @@ mod tests {
     }
 
     #[test]
-    fn token_expiry_with_an_outdated_refresh_count_is_ignored() {
+    fn expiry_entry_is_ignored_if_the_token_was_refreshed_meanwhile() {
         let mut model = model(9, 9);
         log_in(&mut model, 3, "alice");
         model.refresh(4, &note(3, 0));
@@ -293,7 +296,7 @@ mod tests {
     }
 
     #[test]
-    fn password_change_invalidates_tokens_and_makes_room_for_new_logins() {
+    fn password_change_invalidates_tokens_and_frees_their_quota() {
         let mut model = model(9, 2);
         log_in(&mut model, 3, "alice");
         log_in(&mut model, 4, "bob");
@@ -303,6 +306,9 @@ mod tests {
         assert_eq!(alive(&model), [4]);
         assert!(model.can_issue_token("bob"));
         let end = model.token(3).unwrap().invalidation.unwrap();
-        assert_eq!((end.index, end.cause), (5, InvalidationCause::EpochChanged));
+        assert_eq!(
+            (end.index, end.cause),
+            (5, TokenInvalidationCause::EpochChanged)
+        );
     }
 }

@@ -19,9 +19,9 @@ pub(super) struct KeyspaceTxn<'a> {
 /// each operation in that branch. The element of a nested transaction describes the branches of that transaction. The
 /// element of any other operation is empty.
 #[derive(Default)]
-struct TxnBranchPath {
+struct TakenTxnBranches {
     succeeded: bool,
-    inner: Vec<TxnBranchPath>,
+    inner: Vec<TakenTxnBranches>,
 }
 
 impl Keyspace {
@@ -70,19 +70,19 @@ impl Keyspace {
         }
     }
 
-    fn path(&self, op: &Op) -> TxnBranchPath {
+    fn path(&self, op: &Op) -> TakenTxnBranches {
         let Op::Txn {
             compare,
             success,
             failure,
         } = op
         else {
-            return TxnBranchPath::default();
+            return TakenTxnBranches::default();
         };
         let succeeded = self.holds(compare);
         let branch = if succeeded { success } else { failure };
         let inner = branch.iter().map(|op| self.path(op)).collect();
-        TxnBranchPath { succeeded, inner }
+        TakenTxnBranches { succeeded, inner }
     }
 }
 
@@ -102,7 +102,7 @@ impl KeyspaceTxn<'_> {
         self.run_on_path(op, &path)
     }
 
-    fn run_on_path(&mut self, op: &Op, path: &TxnBranchPath) -> Reply {
+    fn run_on_path(&mut self, op: &Op, path: &TakenTxnBranches) -> Reply {
         match op {
             Op::Get { .. } | Op::GetWith { .. } => self.keys.get(op),
             Op::Put {
@@ -236,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn versions_and_revisions_follow_etcd_semantics() {
+    fn key_versions_and_revisions_are_numbered_as_in_etcd() {
         let mut keys = Keyspace::default();
         assert_eq!(keys.perform(&put("a", "1")).kvs, []);
         assert_eq!(keys.perform(&put("a", "2")).kvs, [pair("1", 2, 2, 1)]);
@@ -255,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn transaction_has_one_revision_and_sees_its_own_writes() {
+    fn transaction_writes_at_one_revision_and_reads_its_own_writes() {
         let mut keys = Keyspace::default();
         keys.perform(&put("a", "1"));
         let compare = Compare {

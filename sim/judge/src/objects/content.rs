@@ -17,7 +17,7 @@ const DISPLAY_CHARS_MAX: usize = 60;
 /// memory with the original.
 #[derive(Clone, Debug, Default)]
 pub struct Content {
-    last: Option<Arc<ContentPiece>>,
+    last: Option<Arc<AppendedStringPiece>>,
     /// Length of the string in bytes.
     bytes: usize,
     fingerprint: RollingHash,
@@ -26,18 +26,18 @@ pub struct Content {
 /// A node in the linked list that stores a `Content` string. Each node holds the text of one append, and points to the
 /// node of the previous append.
 #[derive(Debug)]
-struct ContentPiece {
+struct AppendedStringPiece {
     text: Text,
-    before: Option<Arc<ContentPiece>>,
+    before: Option<Arc<AppendedStringPiece>>,
 }
 
 impl Content {
     /// Returns this string with `more` appended.
     #[must_use]
     pub fn followed_by(&self, more: &Content) -> Content {
-        let append = |before: Option<Arc<ContentPiece>>, text: &Text| {
+        let append = |before: Option<Arc<AppendedStringPiece>>, text: &Text| {
             let text = text.clone();
-            Some(Arc::new(ContentPiece { text, before }))
+            Some(Arc::new(AppendedStringPiece { text, before }))
         };
         let last = match &more.last {
             None => self.last.clone(),
@@ -83,7 +83,7 @@ impl Content {
     }
 }
 
-impl Drop for ContentPiece {
+impl Drop for AppendedStringPiece {
     /// Drops the linked list of pieces in a loop, because recursion over a long list would overflow the stack.
     fn drop(&mut self) {
         let mut next = self.before.take();
@@ -99,7 +99,7 @@ impl From<&str> for Content {
             return Content::default();
         }
         Content {
-            last: Some(Arc::new(ContentPiece {
+            last: Some(Arc::new(AppendedStringPiece {
                 text: Text::from(text),
                 before: None,
             })),
@@ -210,7 +210,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn equal_strings_compare_equal_however_they_were_appended() {
+    fn string_equality_does_not_depend_on_how_pieces_were_appended() {
         let concatenate = |pieces: &[&str]| {
             let pieces = pieces.iter().map(|piece| Content::from(*piece));
             pieces.fold(Content::default(), |all, piece| all.followed_by(&piece))
@@ -224,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn dropping_a_string_of_a_million_appends_does_not_overflow_the_stack() {
+    fn dropping_a_string_with_many_pieces_does_not_overflow_the_stack() {
         let more = Content::from("a");
         let long = (0..1_000_000).fold(Content::default(), |all, _| all.followed_by(&more));
         drop(long.clone());
@@ -232,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn prefix_check_accepts_all_prefixes_and_no_other_strings() {
+    fn prefix_check_accepts_only_real_prefixes() {
         let begins = |pieces: [&str; 2], whole: &str| {
             let [one, two] = pieces.map(Content::from);
             one.followed_by(&two).begins(&Content::from(whole))

@@ -178,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn txn_comparison_with_no_operator_or_several_is_rejected() {
+    fn txn_comparison_must_have_exactly_one_operator() {
         for text in [
             r#"{"key":"a"}"#,
             r#"{"key":"a","less":{"lease":7},"equals":{"lease":7}}"#,

@@ -2,11 +2,13 @@
 //! order of them, and the reason why the next call cannot follow. [`minimise`](super::minimise) selects the calls.
 
 use super::calls::{CallResult, NEVER, ObservedCall};
-use super::minimise::{self, CounterexampleMinimiser, MinimisedCounterexample, NoOrderReason};
-use super::order::{OrderResult, OrderSearch};
-use super::problem::{OrderConstraints, OrderSearchInput, ResponseContradiction};
-use super::solve::NoOrderProof;
-use super::state::{CallStepResult, SearchScope, SearchState};
+use super::minimise::{
+    self, CounterexampleMinimiser, MinimisedCounterexample, NonLinearizabilityEvidence,
+};
+use super::order::{LinearizationSearch, SingleSearchResult};
+use super::problem::{CallOrderConstraints, LinearizationSearchInput, ResponseContradiction};
+use super::solve::NonLinearizabilityProof;
+use super::state::{CallExecutionResult, SearchScope, SearchState};
 use crate::linearizability::Budget;
 use crate::model::Refusal;
 use crate::record::{Op, TokenRules};
@@ -51,19 +53,23 @@ const GENERIC_EXPLANATION: &str = "the calls' times and responses contradict eac
 pub(super) fn explain<'h>(
     calls: &[ObservedCall<'h>],
     rules: TokenRules,
-    proof: &NoOrderProof<'h>,
+    proof: &NonLinearizabilityProof<'h>,
     budget: Budget,
 ) -> NoOrderExplanation {
     let part = match proof {
-        NoOrderProof::Whole => minimise::find_slice_without_order(calls, budget),
+        NonLinearizabilityProof::Whole => minimise::find_slice_without_order(calls, budget),
         _ => None,
     };
     let proof = part.as_ref().unwrap_or(proof);
     let minimised = CounterexampleMinimiser::new(calls, rules, proof, budget).run();
     let (property, sentence, reason) = match &minimised.refutation {
-        NoOrderReason::Contradiction(contradiction) => diagnose_contradiction(calls, contradiction),
-        NoOrderReason::Search { deepest } => diagnose_failed_search(calls, &minimised, deepest),
-        NoOrderReason::Proved => ("LIN", GENERIC_EXPLANATION.to_owned(), Vec::new()),
+        NonLinearizabilityEvidence::Contradiction(contradiction) => {
+            diagnose_contradiction(calls, contradiction)
+        }
+        NonLinearizabilityEvidence::Search { deepest } => {
+            diagnose_failed_search(calls, &minimised, deepest)
+        }
+        NonLinearizabilityEvidence::Proved => ("LIN", GENERIC_EXPLANATION.to_owned(), Vec::new()),
     };
     let mut lines = list_counterexample(calls, &minimised);
     lines.extend(reason);
@@ -172,7 +178,7 @@ fn diagnose_failed_search(
 
 /// The longest valid order of calls that the search found in a history that is not linearizable. Also holds the call
 /// that cannot be appended to that order.
-struct OrderPrefix {
+struct LongestPartialLinearization {
     last: Option<usize>,
     /// Model state after the last call of the partial linearization.
     state: SearchState,
@@ -186,12 +192,15 @@ struct OrderPrefix {
 ///
 /// Returns `None` if that order contains every call in `shown`. Also returns `None` if the responses contradict each
 /// other directly, because no search is run in that case.
-fn longest_prefix(calls: &[ObservedCall<'_>], shown: &BTreeSet<usize>) -> Option<OrderPrefix> {
-    let constraints = OrderConstraints::new(calls, |_| true).ok()?;
-    let whole = OrderSearchInput::new(&constraints, SearchScope::Whole);
-    let best = match OrderSearch::new(&whole, &[], PREFIX_BUDGET).run() {
-        OrderResult::Order(_) => return None,
-        OrderResult::NoOrder(best) | OrderResult::OverBudget(best) => best,
+fn longest_prefix(
+    calls: &[ObservedCall<'_>],
+    shown: &BTreeSet<usize>,
+) -> Option<LongestPartialLinearization> {
+    let constraints = CallOrderConstraints::new(calls, |_| true).ok()?;
+    let whole = LinearizationSearchInput::new(&constraints, SearchScope::Whole);
+    let best = match LinearizationSearch::new(&whole, &[], PREFIX_BUDGET).run() {
+        SingleSearchResult::Order(_) => return None,
+        SingleSearchResult::NoOrder(best) | SingleSearchResult::OverBudget(best) => best,
     };
     let mut state = SearchState::default();
     for id in &best {
@@ -200,7 +209,7 @@ fn longest_prefix(calls: &[ObservedCall<'_>], shown: &BTreeSet<usize>) -> Option
         } else {
             state.step_unknown(&calls[*id], SearchScope::Whole)
         };
-        if let CallStepResult::Changed(next) = step {
+        if let CallExecutionResult::Changed(next) = step {
             state = next;
         }
     }
@@ -208,7 +217,7 @@ fn longest_prefix(calls: &[ObservedCall<'_>], shown: &BTreeSet<usize>) -> Option
     let waiting = shown.iter().filter(|id| !placed.contains(id));
     let next = *waiting.min_by_key(|id| calls[**id].ended)?;
     let last = best.last().copied();
-    Some(OrderPrefix { last, state, next })
+    Some(LongestPartialLinearization { last, state, next })
 }
 
 fn describe_prefix(calls: &[ObservedCall<'_>], deepest: &[usize], set: &BTreeSet<usize>) -> String {

@@ -5,9 +5,9 @@
 //! If a slice then has no valid order, the change must have taken effect. This leaves fewer calls that may or may not
 //! have taken effect, which are the main cost of the search.
 
-use super::order::{OrderResult, OrderSearch};
-use super::problem::{InferredCallOutcomes, OrderConstraints, OrderSearchInput};
-use super::slice::UserOrRoleSlice;
+use super::order::{LinearizationSearch, SingleSearchResult};
+use super::problem::{CallOrderConstraints, InferredCallOutcomes, LinearizationSearchInput};
+use super::slice::UserOrRoleHistorySlice;
 use super::state::SearchScope;
 use crate::linearizability::Budget;
 
@@ -24,18 +24,18 @@ impl InferredCallOutcomes {
     /// Each element of `slices` selects the calls that concern one user or one role. If those calls are not
     /// linearizable without a certain change, that change must have taken effect.
     pub(super) fn find<'h>(
-        constraints: &OrderConstraints<'_, 'h>,
-        slices: &[UserOrRoleSlice<'h>],
+        constraints: &CallOrderConstraints<'_, 'h>,
+        slices: &[UserOrRoleHistorySlice<'h>],
     ) -> InferredCallOutcomes {
         let mut forced = InferredCallOutcomes::default();
-        let whole = OrderSearchInput::new(constraints, SearchScope::Whole);
+        let whole = LinearizationSearchInput::new(constraints, SearchScope::Whole);
         for id in &whole.optional {
             let op = whole.call(*id).op;
             if whole.previous_identical[*id].is_some() {
                 continue; // The call is tried only after its identical predecessor.
             }
             for slice in slices.iter().filter(|slice| slice.is_affected_by(op)) {
-                let part = OrderSearchInput::new(constraints, SearchScope::Slice(slice));
+                let part = LinearizationSearchInput::new(constraints, SearchScope::Slice(slice));
                 if let Some(by) = forced.needed_by(part, *id) {
                     let known = forced.by.entry(*id).or_insert(by);
                     *known = by.min(*known);
@@ -49,7 +49,11 @@ impl InferredCallOutcomes {
     ///
     /// If so, returns the deadline of the call `id`, which is the index of the history event before which that call
     /// must take effect. Returns `None` if the calls in `part` can be linearized without it.
-    fn needed_by(&mut self, mut part: OrderSearchInput<'_, '_, '_>, id: usize) -> Option<usize> {
+    fn needed_by(
+        &mut self,
+        mut part: LinearizationSearchInput<'_, '_, '_>,
+        id: usize,
+    ) -> Option<usize> {
         let mut without = vec![id];
         for other in &part.optional {
             if part.previous_identical[*other].is_some_and(|twin| without.contains(&twin)) {
@@ -84,10 +88,10 @@ impl InferredCallOutcomes {
         Some(ends[high])
     }
 
-    fn has_order(&mut self, part: &OrderSearchInput<'_, '_, '_>) -> bool {
-        let mut search = OrderSearch::new(part, &[], TRIAL_BUDGET);
+    fn has_order(&mut self, part: &LinearizationSearchInput<'_, '_, '_>) -> bool {
+        let mut search = LinearizationSearch::new(part, &[], TRIAL_BUDGET);
         let found = search.run();
         self.steps += search.steps();
-        !matches!(found, OrderResult::NoOrder(_))
+        !matches!(found, SingleSearchResult::NoOrder(_))
     }
 }

@@ -5,8 +5,8 @@
 //! explain it.
 
 use super::calls::ObservedCall;
-use super::solve::{SolveResult, solve};
-use super::state::{CallStepResult, SearchScope, SearchState};
+use super::solve::{LinearizationResult, solve};
+use super::state::{CallExecutionResult, SearchScope, SearchState};
 use crate::linearizability::Budget;
 use std::collections::BTreeMap;
 
@@ -40,7 +40,7 @@ pub(super) fn find_unexplained_read(
         } else {
             break;
         }
-        let SolveResult::Order(order) = solve(calls, |_| true, budget) else {
+        let LinearizationResult::Order(order) = solve(calls, |_| true, budget) else {
             break;
         };
         read = first_mismatch(calls, &order)?;
@@ -64,8 +64,8 @@ fn first_mismatch(calls: &[ObservedCall<'_>], order: &[usize]) -> Option<usize> 
     for id in order {
         let last = states.last()?;
         let next = match last.step(&calls[*id], SearchScope::Whole) {
-            CallStepResult::Changed(next) => next,
-            CallStepResult::Unchanged | CallStepResult::Invalid => last.clone(),
+            CallExecutionResult::Changed(next) => next,
+            CallExecutionResult::Unchanged | CallExecutionResult::Invalid => last.clone(),
         };
         states.push(next);
     }
@@ -102,7 +102,7 @@ fn first_mismatch(calls: &[ObservedCall<'_>], order: &[usize]) -> Option<usize> 
         let fits = |position: &usize| {
             !matches!(
                 states[*position].step(call, SearchScope::Whole),
-                CallStepResult::Invalid
+                CallExecutionResult::Invalid
             )
         };
         match (from..upto).find(fits) {

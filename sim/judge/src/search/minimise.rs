@@ -9,10 +9,10 @@
 //! If every such removal allows an order, the set is minimal, although a different, smaller set may exist.
 
 use super::calls::{CallResult, ObservedCall, with_answers_of};
-use super::order::{OrderResult, OrderSearch};
-use super::problem::{OrderConstraints, OrderSearchInput, ResponseContradiction};
-use super::slice::UserOrRoleSlice;
-use super::solve::{NoOrderProof, SolveResult, solve};
+use super::order::{LinearizationSearch, SingleSearchResult};
+use super::problem::{CallOrderConstraints, LinearizationSearchInput, ResponseContradiction};
+use super::slice::UserOrRoleHistorySlice;
+use super::solve::{LinearizationResult, NonLinearizabilityProof, solve};
 use super::state::SearchScope;
 use crate::linearizability::Budget;
 use crate::record::{Op, TokenRules};
@@ -28,7 +28,7 @@ const TRIAL_STEPS_MAX: u64 = 300_000;
 
 /// The evidence that a set of calls is not linearizable. It is used to explain a counterexample to the user.
 #[derive(Clone, Debug)]
-pub(super) enum NoOrderReason {
+pub(super) enum NonLinearizabilityEvidence {
     /// The responses contradict each other directly, so no search was needed.
     Contradiction(ResponseContradiction),
     /// A single search tried every possible order of the calls, and none was valid.
@@ -55,7 +55,7 @@ pub(super) struct MinimisedCounterexample {
     pub(super) logins: BTreeSet<usize>,
     /// The evidence that the counterexample is not linearizable. It was obtained for the counterexample's calls
     /// together with the calls in `logins`.
-    pub(super) refutation: NoOrderReason,
+    pub(super) refutation: NonLinearizabilityEvidence,
 }
 
 /// Reduces a non-linearizable set of calls to a small counterexample, by ignoring the responses that are not needed for
@@ -70,14 +70,14 @@ pub(super) struct CounterexampleMinimiser<'c, 's, 'h> {
     trial_steps: u64,
     /// The evidence that the current counterexample is not linearizable. It is replaced each time a trial shows that a
     /// set of calls is not linearizable.
-    refutation: NoOrderReason,
+    refutation: NonLinearizabilityEvidence,
 }
 
 /// Result of one trial during the minimisation of a counterexample. A trial ignores some of the responses, and searches
 /// for a linearization that explains the others.
-enum TrialSearchResult {
+enum MinimisationTrialResult {
     Order,
-    NoOrder(NoOrderReason),
+    NoOrder(NonLinearizabilityEvidence),
     OverBudget,
 }
 
@@ -88,23 +88,23 @@ enum TrialSearchResult {
 pub(super) fn find_slice_without_order<'h>(
     calls: &[ObservedCall<'h>],
     budget: Budget,
-) -> Option<NoOrderProof<'h>> {
-    let constraints = OrderConstraints::new(calls, |_| true).ok()?;
+) -> Option<NonLinearizabilityProof<'h>> {
+    let constraints = CallOrderConstraints::new(calls, |_| true).ok()?;
     let trial_budget = Budget {
         steps: TRIAL_STEPS_MAX.min(budget.steps / TRIALS_PER_BUDGET),
         ..budget
     };
-    let has_no_order = |slice: &UserOrRoleSlice<'h>| {
-        let part = OrderSearchInput::new(&constraints, SearchScope::Slice(slice));
+    let has_no_order = |slice: &UserOrRoleHistorySlice<'h>| {
+        let part = LinearizationSearchInput::new(&constraints, SearchScope::Slice(slice));
         matches!(
-            OrderSearch::new(&part, &[], trial_budget).run(),
-            OrderResult::NoOrder(_)
+            LinearizationSearch::new(&part, &[], trial_budget).run(),
+            SingleSearchResult::NoOrder(_)
         )
     };
-    UserOrRoleSlice::all(calls)
+    UserOrRoleHistorySlice::all(calls)
         .into_iter()
         .find(has_no_order)
-        .map(NoOrderProof::Slice)
+        .map(NonLinearizabilityProof::Slice)
 }
 
 impl<'c, 's, 'h> CounterexampleMinimiser<'c, 's, 'h> {
@@ -112,16 +112,21 @@ impl<'c, 's, 'h> CounterexampleMinimiser<'c, 's, 'h> {
     pub(super) fn new(
         calls: &'c [ObservedCall<'h>],
         rules: TokenRules,
-        proof: &'s NoOrderProof<'h>,
+        proof: &'s NonLinearizabilityProof<'h>,
         budget: Budget,
     ) -> CounterexampleMinimiser<'c, 's, 'h> {
         let (scope, refutation) = match proof {
-            NoOrderProof::Contradiction(found) => (
+            NonLinearizabilityProof::Contradiction(found) => (
                 SearchScope::Whole,
-                NoOrderReason::Contradiction(found.clone()),
+                NonLinearizabilityEvidence::Contradiction(found.clone()),
             ),
-            NoOrderProof::Slice(slice) => (SearchScope::Slice(slice), NoOrderReason::Proved),
-            NoOrderProof::Whole => (SearchScope::Whole, NoOrderReason::Proved),
+            NonLinearizabilityProof::Slice(slice) => (
+                SearchScope::Slice(slice),
+                NonLinearizabilityEvidence::Proved,
+            ),
+            NonLinearizabilityProof::Whole => {
+                (SearchScope::Whole, NonLinearizabilityEvidence::Proved)
+            }
         };
         CounterexampleMinimiser {
             calls,
@@ -180,26 +185,30 @@ impl<'c, 's, 'h> CounterexampleMinimiser<'c, 's, 'h> {
     /// not linearizable, the minimiser starts from them instead of from all calls.
     fn suspects(&self) -> BTreeSet<usize> {
         let answered = self.answered();
-        let is_suspect = |id: &usize| match (&self.refutation, self.scope) {
-            (
-                NoOrderReason::Contradiction(ResponseContradiction::UnwrittenPair {
-                    reader,
-                    key,
-                    ..
-                }),
-                _,
-            ) => id == reader || may_put(self.calls[*id].op, key),
-            (
-                NoOrderReason::Contradiction(ResponseContradiction::SameRevision { first, second }),
-                _,
-            )
-            | (
-                NoOrderReason::Contradiction(ResponseContradiction::Backwards { first, second }),
-                _,
-            ) => id == first || id == second,
-            (_, SearchScope::Slice(slice)) => slice.includes(&self.calls[*id], false),
-            (_, SearchScope::Whole) => true,
-        };
+        let is_suspect =
+            |id: &usize| match (&self.refutation, self.scope) {
+                (
+                    NonLinearizabilityEvidence::Contradiction(
+                        ResponseContradiction::UnwrittenPair { reader, key, .. },
+                    ),
+                    _,
+                ) => id == reader || may_put(self.calls[*id].op, key),
+                (
+                    NonLinearizabilityEvidence::Contradiction(
+                        ResponseContradiction::SameRevision { first, second },
+                    ),
+                    _,
+                )
+                | (
+                    NonLinearizabilityEvidence::Contradiction(ResponseContradiction::Backwards {
+                        first,
+                        second,
+                    }),
+                    _,
+                ) => id == first || id == second,
+                (_, SearchScope::Slice(slice)) => slice.includes(&self.calls[*id], false),
+                (_, SearchScope::Whole) => true,
+            };
         answered.into_iter().filter(is_suspect).collect()
     }
 
@@ -240,11 +249,11 @@ impl<'c, 's, 'h> CounterexampleMinimiser<'c, 's, 'h> {
             let mut smaller = set.clone();
             smaller.remove(&id);
             match self.trial(&smaller, SearchScope::Whole) {
-                TrialSearchResult::Order => {}
-                TrialSearchResult::NoOrder(refutation) => {
+                MinimisationTrialResult::Order => {}
+                MinimisationTrialResult::NoOrder(refutation) => {
                     (set, self.scope, self.refutation) = (smaller, SearchScope::Whole, refutation);
                 }
-                TrialSearchResult::OverBudget => is_minimal &= self.has_order(&smaller),
+                MinimisationTrialResult::OverBudget => is_minimal &= self.has_order(&smaller),
             }
             if self.steps_left == 0 {
                 return (set, false);
@@ -300,11 +309,11 @@ impl<'c, 's, 'h> CounterexampleMinimiser<'c, 's, 'h> {
     /// limit.
     fn contradicts(&mut self, set: &BTreeSet<usize>) -> bool {
         match self.trial(set, self.scope) {
-            TrialSearchResult::NoOrder(refutation) => {
+            MinimisationTrialResult::NoOrder(refutation) => {
                 self.refutation = refutation;
                 true
             }
-            TrialSearchResult::Order | TrialSearchResult::OverBudget => false,
+            MinimisationTrialResult::Order | MinimisationTrialResult::OverBudget => false,
         }
     }
 
@@ -314,7 +323,10 @@ impl<'c, 's, 'h> CounterexampleMinimiser<'c, 's, 'h> {
         let budget = self.trial_budget();
         self.steps_left = self.steps_left.saturating_sub(budget.steps);
         let calls = with_answers_of(self.calls, set, self.rules);
-        matches!(solve(&calls, |_| true, budget), SolveResult::Order(_))
+        matches!(
+            solve(&calls, |_| true, budget),
+            LinearizationResult::Order(_)
+        )
     }
 
     fn trial_budget(&self) -> Budget {
@@ -326,26 +338,32 @@ impl<'c, 's, 'h> CounterexampleMinimiser<'c, 's, 'h> {
 
     /// Runs one search for a linearization in which only the calls in `set` keep their responses. Every other call is
     /// treated as if its outcome were unknown.
-    fn trial(&mut self, set: &BTreeSet<usize>, scope: SearchScope<'s, 'h>) -> TrialSearchResult {
+    fn trial(
+        &mut self,
+        set: &BTreeSet<usize>,
+        scope: SearchScope<'s, 'h>,
+    ) -> MinimisationTrialResult {
         // Charge for building the problem as well.
         self.steps_left = self.steps_left.saturating_sub(self.calls.len() as u64);
         let calls = with_answers_of(self.calls, set, self.rules);
-        let constraints = match OrderConstraints::new(&calls, |_| true) {
+        let constraints = match CallOrderConstraints::new(&calls, |_| true) {
             Ok(constraints) => constraints,
             Err(contradiction) => {
-                return TrialSearchResult::NoOrder(NoOrderReason::Contradiction(contradiction));
+                return MinimisationTrialResult::NoOrder(
+                    NonLinearizabilityEvidence::Contradiction(contradiction),
+                );
             }
         };
-        let problem = OrderSearchInput::new(&constraints, scope);
-        let mut search = OrderSearch::new(&problem, &[], self.trial_budget());
+        let problem = LinearizationSearchInput::new(&constraints, scope);
+        let mut search = LinearizationSearch::new(&problem, &[], self.trial_budget());
         let found = search.run();
         self.steps_left = self.steps_left.saturating_sub(search.steps());
         match found {
-            OrderResult::NoOrder(deepest) => {
-                TrialSearchResult::NoOrder(NoOrderReason::Search { deepest })
+            SingleSearchResult::NoOrder(deepest) => {
+                MinimisationTrialResult::NoOrder(NonLinearizabilityEvidence::Search { deepest })
             }
-            OrderResult::Order(_) => TrialSearchResult::Order,
-            OrderResult::OverBudget(_) => TrialSearchResult::OverBudget,
+            SingleSearchResult::Order(_) => MinimisationTrialResult::Order,
+            SingleSearchResult::OverBudget(_) => MinimisationTrialResult::OverBudget,
         }
     }
 }

@@ -41,7 +41,7 @@ pub use crate::deprecated::settle;
 pub use crate::linearizability::Budget;
 
 use crate::record::History;
-use solve::{SolveResult, solve};
+use solve::{LinearizationResult, solve};
 
 pub use crate::deprecated::search_aliases::*;
 
@@ -90,12 +90,12 @@ pub fn find_order(history: &History, budget: Budget) -> SearchOutcome {
         }
     };
     let order = match solve(&calls, |_| true, budget) {
-        SolveResult::Order(order) => order,
-        SolveResult::NoOrder(proof) => {
+        LinearizationResult::Order(order) => order,
+        LinearizationResult::NoOrder(proof) => {
             let rules = history.header.tokens;
             return SearchOutcome::Impossible(explain::explain(&calls, rules, &proof, budget));
         }
-        SolveResult::OverBudget { ordered, required } => {
+        LinearizationResult::OverBudget { ordered, required } => {
             return SearchOutcome::Open { ordered, required };
         }
     };

@@ -7,7 +7,7 @@
 //! exists.
 
 use super::calls::{CallResult, NEVER, ObservedCall};
-use super::facts::{KeyFacts, PairWithoutWriter, RevisionPosition};
+use super::facts::{InferredKeyFacts, KeyValuePairWithoutWriter, RevisionOfCall};
 use super::state::SearchScope;
 use crate::record::{Op, Reply};
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// Constraints on the order of a history's calls. They are derived from the responses before the linearization search
 /// starts.
 #[derive(Debug)]
-pub(super) struct OrderConstraints<'c, 'h> {
+pub(super) struct CallOrderConstraints<'c, 'h> {
     pub(super) calls: &'c [ObservedCall<'h>],
     /// Indices of the calls that the linearization must include, sorted by send time. A call must be included if it was
     /// answered, or if it is otherwise known to have taken effect.
@@ -30,8 +30,8 @@ pub(super) struct OrderConstraints<'c, 'h> {
     ended: Vec<usize>,
     /// For each call, the key-value revision at which the call executed, and whether the call created the next
     /// revision. The element is `None` if this is not known.
-    positions: Vec<Option<RevisionPosition>>,
-    facts: KeyFacts<'h>,
+    positions: Vec<Option<RevisionOfCall>>,
+    facts: InferredKeyFacts<'h>,
     /// For each call, whether the call certainly took effect even though its client got no response. The responses to
     /// other calls can prove this.
     certain: Vec<bool>,
@@ -43,8 +43,8 @@ pub(super) struct OrderConstraints<'c, 'h> {
 
 /// Input of one linearization search: the calls of the whole history, or only those that concern one user or role.
 #[derive(Debug)]
-pub(super) struct OrderSearchInput<'g, 'c, 'h> {
-    pub(super) constraints: &'g OrderConstraints<'c, 'h>,
+pub(super) struct LinearizationSearchInput<'g, 'c, 'h> {
+    pub(super) constraints: &'g CallOrderConstraints<'c, 'h>,
     pub(super) scope: SearchScope<'g, 'h>,
     /// Indices of the calls that the linearization must include. They are sorted by the earliest time at which each
     /// call can take effect.
@@ -88,7 +88,7 @@ pub(super) enum ResponseContradiction {
     },
 }
 
-impl<'c, 'h> OrderConstraints<'c, 'h> {
+impl<'c, 'h> CallOrderConstraints<'c, 'h> {
     /// Derives the constraints on the order of `calls`.
     ///
     /// The linearization must include each answered call for whose index `is_kept` returns true. The linearization may
@@ -99,15 +99,15 @@ impl<'c, 'h> OrderConstraints<'c, 'h> {
     pub(super) fn new(
         calls: &'c [ObservedCall<'h>],
         is_kept: impl Fn(usize) -> bool,
-    ) -> Result<OrderConstraints<'c, 'h>, ResponseContradiction> {
-        let mut constraints = OrderConstraints {
+    ) -> Result<CallOrderConstraints<'c, 'h>, ResponseContradiction> {
+        let mut constraints = CallOrderConstraints {
             calls,
             required: Vec::new(),
             optional: Vec::new(),
             sent: calls.iter().map(ObservedCall::earliest).collect(),
             ended: calls.iter().map(|call| call.ended).collect(),
             positions: vec![None; calls.len()],
-            facts: KeyFacts::default(),
+            facts: InferredKeyFacts::default(),
             certain: vec![false; calls.len()],
             predecessors: BTreeMap::new(),
         };
@@ -133,7 +133,7 @@ impl<'c, 'h> OrderConstraints<'c, 'h> {
                 constraints.predecessors.insert(*id, earlier.collect());
             }
         }
-        constraints.facts = KeyFacts::of(
+        constraints.facts = InferredKeyFacts::of(
             calls,
             &constraints.required,
             &constraints.optional,
@@ -156,7 +156,7 @@ impl<'c, 'h> OrderConstraints<'c, 'h> {
             revision: orphan.revision,
         })?;
         for (id, revision) in &pinned {
-            self.positions[*id] = Some(RevisionPosition {
+            self.positions[*id] = Some(RevisionOfCall {
                 revision: revision.saturating_sub(1),
                 writes: true,
             });
@@ -170,7 +170,7 @@ impl<'c, 'h> OrderConstraints<'c, 'h> {
 
     /// Returns the index of a call that read `orphan`. `orphan` is a key-value pair that appeared in a response,
     /// although no call can have written it.
-    fn reader_of(&self, orphan: &PairWithoutWriter) -> usize {
+    fn reader_of(&self, orphan: &KeyValuePairWithoutWriter) -> usize {
         let shows = |id: &&usize| match self.calls[**id].result {
             CallResult::Done(reply) => reply
                 .kvs
@@ -258,19 +258,19 @@ impl<'c, 'h> OrderConstraints<'c, 'h> {
     }
 }
 
-impl<'g, 'c, 'h> OrderSearchInput<'g, 'c, 'h> {
+impl<'g, 'c, 'h> LinearizationSearchInput<'g, 'c, 'h> {
     /// Builds the search input from the calls that `scope` covers: all calls, or those of one user or role.
     pub(super) fn new(
-        constraints: &'g OrderConstraints<'c, 'h>,
+        constraints: &'g CallOrderConstraints<'c, 'h>,
         scope: SearchScope<'g, 'h>,
-    ) -> OrderSearchInput<'g, 'c, 'h> {
+    ) -> LinearizationSearchInput<'g, 'c, 'h> {
         let is_within = |id: &&usize| match scope {
             SearchScope::Whole => true,
             SearchScope::Slice(slice) => {
                 slice.includes(&constraints.calls[**id], constraints.certain[**id])
             }
         };
-        let mut problem = OrderSearchInput {
+        let mut problem = LinearizationSearchInput {
             constraints,
             scope,
             required: constraints
@@ -305,7 +305,11 @@ impl<'g, 'c, 'h> OrderSearchInput<'g, 'c, 'h> {
     /// `placed[id]` is true if the call `id` is already in the linearization, and such calls are excluded. `until` is
     /// the index of a history event. Calls that were sent after that event are excluded too. Calls that were sent
     /// before that event but return after it become optional: the linearization may omit them.
-    pub(super) fn remainder(&self, placed: &[bool], until: usize) -> OrderSearchInput<'g, 'c, 'h> {
+    pub(super) fn remainder(
+        &self,
+        placed: &[bool],
+        until: usize,
+    ) -> LinearizationSearchInput<'g, 'c, 'h> {
         let waiting = |ids: &[usize]| -> Vec<usize> {
             let ids = ids.iter().copied().filter(|id| !placed[*id]);
             ids.filter(|id| self.sent(*id) < until).collect()
@@ -316,7 +320,7 @@ impl<'g, 'c, 'h> OrderSearchInput<'g, 'c, 'h> {
         let mut optional = waiting(&self.optional);
         optional.extend(late);
         optional.sort_by_key(|id| (self.sent(*id), *id));
-        OrderSearchInput {
+        LinearizationSearchInput {
             constraints: self.constraints,
             scope: self.scope,
             required,
@@ -357,13 +361,13 @@ impl<'g, 'c, 'h> OrderSearchInput<'g, 'c, 'h> {
 
     /// Returns the key-value revision at which the call `id` executed, and whether the call created the next revision.
     /// Returns `None` if this is not known.
-    pub(super) fn position(&self, id: usize) -> Option<RevisionPosition> {
+    pub(super) fn position(&self, id: usize) -> Option<RevisionOfCall> {
         self.constraints.positions[id]
     }
 
     /// Returns what the responses reveal about the keys: which values each key had, and at which revisions it was
     /// written.
-    pub(super) fn facts(&self) -> &'g KeyFacts<'h> {
+    pub(super) fn facts(&self) -> &'g InferredKeyFacts<'h> {
         &self.constraints.facts
     }
 
@@ -391,14 +395,14 @@ fn can_matter(call: &ObservedCall<'_>) -> bool {
 
 /// Works out from the response `reply` at which key-value revision the call executed, and whether the call created the
 /// next revision. Returns `None` if the response does not show this.
-fn position_from_reply(op: &Op, reply: &Reply) -> Option<RevisionPosition> {
+fn position_from_reply(op: &Op, reply: &Reply) -> Option<RevisionOfCall> {
     // A login reads the state at two points, and the model does not define which of them its response header reflects.
     if matches!(op, Op::Login { .. }) || (!op.is_data() && reply.revision == 0) {
         return None;
     }
     let writes = changed(op, reply);
     let revision = reply.revision.saturating_sub(i64::from(writes));
-    Some(RevisionPosition { revision, writes })
+    Some(RevisionOfCall { revision, writes })
 }
 
 /// Returns whether the key-value operation `op` changed any key, judging by its response `reply`.

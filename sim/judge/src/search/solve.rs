@@ -2,11 +2,11 @@
 //! it searches the calls of each user and role separately, and then searches the whole history repeatedly.
 
 use super::calls::ObservedCall;
-use super::order::{OrderResult, OrderSearch};
+use super::order::{LinearizationSearch, SingleSearchResult};
 use super::problem::{
-    InferredCallOutcomes, OrderConstraints, OrderSearchInput, ResponseContradiction,
+    CallOrderConstraints, InferredCallOutcomes, LinearizationSearchInput, ResponseContradiction,
 };
-use super::slice::UserOrRoleSlice;
+use super::slice::UserOrRoleHistorySlice;
 use super::state::SearchScope;
 use crate::linearizability::Budget;
 
@@ -35,20 +35,20 @@ const SLICE_BUDGET: Budget = Budget {
 /// Result of the search for a linearization. There are three possibilities: the search found a linearization, it proved
 /// that none exists, or it ran out of steps before it could decide.
 #[derive(Debug)]
-pub(super) enum SolveResult<'h> {
+pub(super) enum LinearizationResult<'h> {
     Order(Vec<usize>),
-    NoOrder(NoOrderProof<'h>),
+    NoOrder(NonLinearizabilityProof<'h>),
     OverBudget { ordered: usize, required: usize },
 }
 
 /// Proof that a history is not linearizable: no order of its calls explains all responses.
 #[derive(Clone, Debug)]
-pub(super) enum NoOrderProof<'h> {
+pub(super) enum NonLinearizabilityProof<'h> {
     /// One response is impossible, or two responses contradict each other. This was found directly, without a search.
     Contradiction(ResponseContradiction),
     /// The calls that concern one user or role are not linearizable on their own, so the whole history is not
     /// linearizable either. The field selects those calls.
-    Slice(UserOrRoleSlice<'h>),
+    Slice(UserOrRoleHistorySlice<'h>),
     /// A search over the whole history tried every possible order of the calls, and none was valid.
     Whole,
 }
@@ -59,19 +59,23 @@ pub(super) fn solve<'h>(
     calls: &[ObservedCall<'h>],
     is_kept: impl Fn(usize) -> bool,
     budget: Budget,
-) -> SolveResult<'h> {
-    let constraints = match OrderConstraints::new(calls, is_kept) {
+) -> LinearizationResult<'h> {
+    let constraints = match CallOrderConstraints::new(calls, is_kept) {
         Ok(constraints) => constraints,
         Err(contradiction) => {
-            return SolveResult::NoOrder(NoOrderProof::Contradiction(contradiction));
+            return LinearizationResult::NoOrder(NonLinearizabilityProof::Contradiction(
+                contradiction,
+            ));
         }
     };
     // The short search decides most histories.
-    let whole = OrderSearchInput::new(&constraints, SearchScope::Whole);
-    match OrderSearch::new(&whole, &[], QUICK_BUDGET).run() {
-        OrderResult::Order(order) => SolveResult::Order(order),
-        OrderResult::NoOrder(_) => SolveResult::NoOrder(NoOrderProof::Whole),
-        OrderResult::OverBudget(_) => solve_with_slices(calls, constraints, budget),
+    let whole = LinearizationSearchInput::new(&constraints, SearchScope::Whole);
+    match LinearizationSearch::new(&whole, &[], QUICK_BUDGET).run() {
+        SingleSearchResult::Order(order) => LinearizationResult::Order(order),
+        SingleSearchResult::NoOrder(_) => {
+            LinearizationResult::NoOrder(NonLinearizabilityProof::Whole)
+        }
+        SingleSearchResult::OverBudget(_) => solve_with_slices(calls, constraints, budget),
     }
 }
 
@@ -82,23 +86,25 @@ pub(super) fn solve<'h>(
 /// effect, and it reveals dead ends in the main search.
 pub(super) fn solve_with_slices<'h>(
     calls: &[ObservedCall<'h>],
-    mut constraints: OrderConstraints<'_, 'h>,
+    mut constraints: CallOrderConstraints<'_, 'h>,
     budget: Budget,
-) -> SolveResult<'h> {
-    let slices = UserOrRoleSlice::all(calls);
+) -> LinearizationResult<'h> {
+    let slices = UserOrRoleHistorySlice::all(calls);
     for slice in &slices {
-        let part = OrderSearchInput::new(&constraints, SearchScope::Slice(slice));
-        if let OrderResult::NoOrder(_) = OrderSearch::new(&part, &[], SLICE_BUDGET).run() {
-            return SolveResult::NoOrder(NoOrderProof::Slice(slice.clone()));
+        let part = LinearizationSearchInput::new(&constraints, SearchScope::Slice(slice));
+        if let SingleSearchResult::NoOrder(_) =
+            LinearizationSearch::new(&part, &[], SLICE_BUDGET).run()
+        {
+            return LinearizationResult::NoOrder(NonLinearizabilityProof::Slice(slice.clone()));
         }
     }
     let forced = InferredCallOutcomes::find(&constraints, &slices);
     constraints.apply_forced(&forced);
-    let parts: Vec<OrderSearchInput<'_, '_, '_>> = slices
+    let parts: Vec<LinearizationSearchInput<'_, '_, '_>> = slices
         .iter()
-        .map(|slice| OrderSearchInput::new(&constraints, SearchScope::Slice(slice)))
+        .map(|slice| LinearizationSearchInput::new(&constraints, SearchScope::Slice(slice)))
         .collect();
-    let whole = OrderSearchInput::new(&constraints, SearchScope::Whole);
+    let whole = LinearizationSearchInput::new(&constraints, SearchScope::Whole);
     search_with_restarts(&whole, &parts, budget)
 }
 
@@ -108,10 +114,10 @@ pub(super) fn solve_with_slices<'h>(
 /// Restarting helps because a search that makes a bad choice early can take more steps than many restarted searches
 /// take together. As soon as one search finishes within its limit, its result is final.
 fn search_with_restarts<'h>(
-    whole: &OrderSearchInput<'_, '_, 'h>,
-    parts: &[OrderSearchInput<'_, '_, 'h>],
+    whole: &LinearizationSearchInput<'_, '_, 'h>,
+    parts: &[LinearizationSearchInput<'_, '_, 'h>],
     budget: Budget,
-) -> SolveResult<'h> {
+) -> LinearizationResult<'h> {
     let (mut steps_left, mut ordered) = (budget.steps, 0);
     for attempt in 0_u64.. {
         let steps = match attempt {
@@ -121,11 +127,13 @@ fn search_with_restarts<'h>(
         };
         let steps = steps.min(steps_left);
         let mut search =
-            OrderSearch::new(whole, parts, Budget { steps, ..budget }).randomised(attempt);
+            LinearizationSearch::new(whole, parts, Budget { steps, ..budget }).randomised(attempt);
         match search.run() {
-            OrderResult::Order(order) => return SolveResult::Order(order),
-            OrderResult::NoOrder(_) => return SolveResult::NoOrder(NoOrderProof::Whole),
-            OrderResult::OverBudget(best) => {
+            SingleSearchResult::Order(order) => return LinearizationResult::Order(order),
+            SingleSearchResult::NoOrder(_) => {
+                return LinearizationResult::NoOrder(NonLinearizabilityProof::Whole);
+            }
+            SingleSearchResult::OverBudget(best) => {
                 let required = best.iter().filter(|id| whole.is_required(**id)).count();
                 ordered = ordered.max(required);
             }
@@ -136,5 +144,5 @@ fn search_with_restarts<'h>(
         }
     }
     let required = whole.required.len();
-    SolveResult::OverBudget { ordered, required }
+    LinearizationResult::OverBudget { ordered, required }
 }

@@ -2,7 +2,7 @@
 //! and the issued tokens. A token stays valid until its user is deleted, the password is changed or auth is disabled.
 
 use super::calls::{CallResult, ObservedCall};
-use super::slice::UserOrRoleSlice;
+use super::slice::UserOrRoleHistorySlice;
 use crate::model::{FingerprintHasher, ReferenceModel, Refusal};
 use crate::record::{Op, Reply};
 use crate::reply_comparison::replies_match;
@@ -17,7 +17,7 @@ pub(super) enum SearchScope<'s, 'h> {
     Whole,
     /// The search covers only the calls that concern one user or role, which the field selects. It checks only the auth
     /// decisions on those calls.
-    Slice(&'s UserOrRoleSlice<'h>),
+    Slice(&'s UserOrRoleHistorySlice<'h>),
 }
 
 impl SearchScope<'_, '_> {
@@ -35,7 +35,7 @@ impl SearchScope<'_, '_> {
 /// A user's epoch is a number that changes when the user is deleted, when the user's password changes, and when auth is
 /// disabled. The token stays valid until the epoch changes.
 #[derive(Clone, Debug)]
-struct TokenLoginState {
+struct AuthStateAtLogin {
     user: Arc<str>,
     epoch: u64,
     auth_revision: u64,
@@ -45,7 +45,7 @@ struct TokenLoginState {
 #[derive(Clone, Debug, Default)]
 pub(super) struct SearchState {
     pub(super) model: ReferenceModel,
-    tokens: OrdMap<u64, TokenLoginState>,
+    tokens: OrdMap<u64, AuthStateAtLogin>,
 }
 
 /// Result of executing a call as the next one in the linearization.
@@ -54,7 +54,7 @@ pub(super) struct SearchState {
     clippy::large_enum_variant,
     reason = "the value is short-lived, and boxing would add an allocation to each of millions of steps"
 )]
-pub(super) enum CallStepResult {
+pub(super) enum CallExecutionResult {
     /// The call cannot have produced its response in this state.
     Invalid,
     /// The call is valid and leaves the state unchanged.
@@ -99,7 +99,7 @@ impl SearchState {
     ///
     /// The hash covers which tokens are valid, but it does not cover the auth revision. Two states therefore have the
     /// same hash if they differ only in the number of auth changes that led to them.
-    fn fingerprint_of_slice(&self, slice: &UserOrRoleSlice<'_>) -> u128 {
+    fn fingerprint_of_slice(&self, slice: &UserOrRoleHistorySlice<'_>) -> u128 {
         let accounts = self.model.accounts();
         let mut hasher = FingerprintHasher::of("part");
         hasher.number(u64::from(accounts.is_enabled()));
@@ -139,7 +139,7 @@ impl SearchState {
         &self,
         call: &ObservedCall<'_>,
         scope: SearchScope<'_, '_>,
-    ) -> CallStepResult {
+    ) -> CallExecutionResult {
         self.execute(call, None, scope)
     }
 
@@ -148,14 +148,14 @@ impl SearchState {
         &self,
         call: &ObservedCall<'_>,
         scope: SearchScope<'_, '_>,
-    ) -> CallStepResult {
+    ) -> CallExecutionResult {
         match call.result {
-            CallResult::NoEffect => CallStepResult::Unchanged,
+            CallResult::NoEffect => CallExecutionResult::Unchanged,
             CallResult::Refused(refusal) => {
                 if self.is_refusal_correct(call, refusal, scope) {
-                    CallStepResult::Unchanged
+                    CallExecutionResult::Unchanged
                 } else {
-                    CallStepResult::Invalid
+                    CallExecutionResult::Invalid
                 }
             }
             CallResult::Done(reply) => self.execute(call, Some(reply), scope),
@@ -314,7 +314,7 @@ impl SearchState {
         call: &ObservedCall<'_>,
         response: Option<&Reply>,
         scope: SearchScope<'_, '_>,
-    ) -> CallStepResult {
+    ) -> CallExecutionResult {
         if let Op::Login { user, password } = call.op {
             return self.log_in(call, user, password);
         }
@@ -325,10 +325,10 @@ impl SearchState {
             && response.revision != revision
             && response.revision != revision.saturating_add(1)
         {
-            return CallStepResult::Invalid;
+            return CallExecutionResult::Invalid;
         }
         if !self.accepts(call, scope) {
-            return CallStepResult::Invalid;
+            return CallExecutionResult::Invalid;
         }
         if let SearchScope::Slice(slice) = scope {
             return self.execute_in_slice(call, response, slice);
@@ -336,7 +336,7 @@ impl SearchState {
         let mut after = self.model.clone();
         let reply = after.perform(0, call.op);
         if response.is_some_and(|response| !replies_match(call.op, response, &reply)) {
-            return CallStepResult::Invalid;
+            return CallExecutionResult::Invalid;
         }
         self.transition_to(after)
     }
@@ -345,15 +345,15 @@ impl SearchState {
         &self,
         call: &ObservedCall<'_>,
         response: Option<&Reply>,
-        slice: &UserOrRoleSlice<'_>,
-    ) -> CallStepResult {
+        slice: &UserOrRoleHistorySlice<'_>,
+    ) -> CallExecutionResult {
         if slice.is_affected_by(call.op) {
             let mut after = self.model.clone();
             after.perform(0, call.op);
             return self.transition_to(after);
         }
         let Some(response) = response else {
-            return CallStepResult::Unchanged;
+            return CallExecutionResult::Unchanged;
         };
         let is_correct = match call.op {
             Op::AuthStatus {} => response
@@ -375,43 +375,43 @@ impl SearchState {
             _ => true,
         };
         if is_correct {
-            CallStepResult::Unchanged
+            CallExecutionResult::Unchanged
         } else {
-            CallStepResult::Invalid
+            CallExecutionResult::Invalid
         }
     }
 
-    fn transition_to(&self, after: ReferenceModel) -> CallStepResult {
+    fn transition_to(&self, after: ReferenceModel) -> CallExecutionResult {
         let is_same = after.kv_revision() == self.model.kv_revision()
             && after.keys().compacted() == self.model.keys().compacted()
             && after.accounts().generation() == self.model.accounts().generation();
         if is_same {
-            return CallStepResult::Unchanged;
+            return CallExecutionResult::Unchanged;
         }
-        CallStepResult::Changed(SearchState {
+        CallExecutionResult::Changed(SearchState {
             model: after,
             ..self.clone()
         })
     }
 
-    fn log_in(&self, call: &ObservedCall<'_>, user: &str, password: &str) -> CallStepResult {
+    fn log_in(&self, call: &ObservedCall<'_>, user: &str, password: &str) -> CallExecutionResult {
         let accounts = self.model.accounts();
         let Some(epoch) = accounts.epoch(user) else {
-            return CallStepResult::Invalid;
+            return CallExecutionResult::Invalid;
         };
         if !accounts.is_enabled() || !self.model.accounts().is_password(user, password) {
-            return CallStepResult::Invalid;
+            return CallExecutionResult::Invalid;
         }
         if !call.token_is_used {
-            return CallStepResult::Unchanged;
+            return CallExecutionResult::Unchanged;
         }
-        let binding = TokenLoginState {
+        let binding = AuthStateAtLogin {
             user: user.into(),
             epoch,
             auth_revision: accounts.revision(),
         };
         let mut after = self.clone();
         after.tokens.insert(call.number, binding);
-        CallStepResult::Changed(after)
+        CallExecutionResult::Changed(after)
     }
 }

@@ -7,7 +7,7 @@
 pub use crate::deprecated::{make, make_with_order};
 
 use crate::record::History;
-use crate::synthetic::{GeneratorOptions, generate_with};
+use crate::synthetic::{HistoryGeneratorOptions, generate_with};
 
 pub use crate::deprecated::search_workload_aliases::*;
 
@@ -35,7 +35,7 @@ pub fn generate(seed: u64, params: WorkloadParams) -> History {
 /// calls. That list contains every answered call, and every call that took effect although its response was lost.
 pub fn generate_with_order(seed: u64, params: WorkloadParams) -> (History, Vec<u64>) {
     let mut options =
-        GeneratorOptions::client_only(params.clients, params.calls, params.unknown_percent);
+        HistoryGeneratorOptions::client_only(params.clients, params.calls, params.unknown_percent);
     options.accepts_rejected_put = params.wrong;
     generate_with(seed, &options)
 }

@@ -1,7 +1,7 @@
 //! Clients of the fake cluster. They choose their next call and keep the tokens that logins return.
 
 use super::operations::{ROOT, ROOT_PASSWORD, choose, index_below};
-use super::options::{CredentialStrategy, GeneratorOptions};
+use super::options::{ClientCredentialStrategy, HistoryGeneratorOptions};
 use crate::model::{ReferenceModel, Refusal};
 use crate::random::Rng;
 use crate::record::{Op, Reply};
@@ -21,7 +21,7 @@ struct FakeClient {
 
 /// All clients of a generated history.
 pub(super) struct FakeClients<'a> {
-    options: &'a GeneratorOptions,
+    options: &'a HistoryGeneratorOptions,
     clients: Vec<FakeClient>,
     /// Call numbers of the successful logins.
     logins: Vec<u64>,
@@ -32,7 +32,7 @@ pub(super) struct FakeClients<'a> {
 impl<'a> FakeClients<'a> {
     /// Creates an empty set of clients. The method `start` adds the clients later, after the setup operations have been
     /// executed.
-    pub(super) fn new(options: &'a GeneratorOptions) -> FakeClients<'a> {
+    pub(super) fn new(options: &'a HistoryGeneratorOptions) -> FakeClients<'a> {
         FakeClients {
             options,
             clients: Vec::new(),
@@ -44,7 +44,7 @@ impl<'a> FakeClients<'a> {
     /// Returns the operations that must be executed before the clients start.
     pub(super) fn setup_ops(&self) -> Vec<Op> {
         let mut ops = self.options.workload.setup_ops();
-        if self.options.credentials == CredentialStrategy::SharedTokens {
+        if self.options.credentials == ClientCredentialStrategy::SharedTokens {
             ops.push(login(ROOT.into(), ROOT_PASSWORD.into()));
         }
         ops
@@ -56,11 +56,12 @@ impl<'a> FakeClients<'a> {
         for _ in 0..self.options.clients {
             let number = self.clients.len();
             let user = match self.options.credentials {
-                CredentialStrategy::UserPerClient => number.checked_sub(1),
-                CredentialStrategy::GuessedPasswords if !number.is_multiple_of(4) => {
+                ClientCredentialStrategy::UserPerClient => number.checked_sub(1),
+                ClientCredentialStrategy::GuessedPasswords if !number.is_multiple_of(4) => {
                     Some(index_below(rng, workload.users.len()))
                 }
-                CredentialStrategy::GuessedPasswords | CredentialStrategy::SharedTokens => None,
+                ClientCredentialStrategy::GuessedPasswords
+                | ClientCredentialStrategy::SharedTokens => None,
             };
             self.clients.push(FakeClient {
                 user,
@@ -83,14 +84,14 @@ impl<'a> FakeClients<'a> {
         let options = self.options;
         let FakeClient { user, token, .. } = self.clients[client];
         let logs_in = match options.credentials {
-            CredentialStrategy::UserPerClient => token.is_none() || rng.chance_per_mille(15),
-            CredentialStrategy::GuessedPasswords => token.is_none() || rng.chance(2),
-            CredentialStrategy::SharedTokens => rng.chance(20),
+            ClientCredentialStrategy::UserPerClient => token.is_none() || rng.chance_per_mille(15),
+            ClientCredentialStrategy::GuessedPasswords => token.is_none() || rng.chance(2),
+            ClientCredentialStrategy::SharedTokens => rng.chance(20),
         };
         if logs_in {
             return (None, self.login_op(client, model, rng));
         }
-        let token = if options.credentials == CredentialStrategy::SharedTokens {
+        let token = if options.credentials == ClientCredentialStrategy::SharedTokens {
             rng.chance(90).then(|| self.recent_token(rng)).flatten()
         } else {
             token
@@ -116,16 +117,16 @@ impl<'a> FakeClients<'a> {
             .map_or(ROOT, |user| &workload.users[user])
             .into();
         match self.options.credentials {
-            CredentialStrategy::UserPerClient => {
+            ClientCredentialStrategy::UserPerClient => {
                 let known = model.accounts().user(&user).filter(|_| rng.chance(90));
                 client.password = known.map_or("wrong", |user| user.password.as_str()).into();
             }
-            CredentialStrategy::GuessedPasswords => {
+            ClientCredentialStrategy::GuessedPasswords => {
                 if client.token.is_none() && user != ROOT && rng.chance(30) {
                     client.password = choose(rng, &workload.passwords);
                 }
             }
-            CredentialStrategy::SharedTokens => {
+            ClientCredentialStrategy::SharedTokens => {
                 user = choose(rng, &workload.users);
                 client.password = if user == ROOT {
                     ROOT_PASSWORD.into()

@@ -1,7 +1,7 @@
 //! The fake cluster: a single log, the model's state after each recent entry, and members that apply the log with a
 //! lag, pause and restart.
 
-use super::options::GeneratorOptions;
+use super::options::HistoryGeneratorOptions;
 use super::recorder::{MEMBERS, SyntheticHistoryRecorder};
 use crate::model::ReferenceModel;
 use crate::random::Rng;
@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 const REAPPLIED_MAX: u64 = 2;
 
 pub(super) struct FakeCluster<'a> {
-    pub(super) options: &'a GeneratorOptions,
+    pub(super) options: &'a HistoryGeneratorOptions,
     pub(super) recorder: SyntheticHistoryRecorder,
     /// Random number generator for events inside the cluster. It is separate from the clients' generator, so that those
     /// events do not change the clients' random choices.
@@ -45,7 +45,7 @@ pub(super) struct FakeCluster<'a> {
 impl<'a> FakeCluster<'a> {
     /// Starts a fake cluster of three members with no data. Each member then applies the first log entry, which is the
     /// empty entry that a new raft leader appends.
-    pub(super) fn start(options: &'a GeneratorOptions, mut rng: Rng) -> FakeCluster<'a> {
+    pub(super) fn start(options: &'a HistoryGeneratorOptions, mut rng: Rng) -> FakeCluster<'a> {
         let mut cluster = FakeCluster {
             options,
             recorder: SyntheticHistoryRecorder::new(options.is_client_only),

@@ -27,7 +27,7 @@ mod tests;
 #[expect(deprecated, reason = "earlier releases had these paths")]
 pub use crate::deprecated::synthetic_history as history;
 
-pub(crate) use options::GeneratorOptions;
+pub(crate) use options::HistoryGeneratorOptions;
 pub(crate) use scheduler::generate_with;
 
 use crate::record::History;
@@ -35,5 +35,5 @@ use crate::record::History;
 /// Generates a history without violations that has at least `calls` calls. Every call in it returns to its client. The
 /// same seed always gives the same history.
 pub fn generate(calls: u64, seed: u64) -> History {
-    generate_with(seed, &GeneratorOptions::large(calls)).0
+    generate_with(seed, &HistoryGeneratorOptions::large(calls)).0
 }

@@ -7,7 +7,7 @@ use crate::text::Text;
 
 /// Strategy by which generated clients choose the users, passwords and tokens that they send.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum CredentialStrategy {
+pub(super) enum ClientCredentialStrategy {
     /// Each client logs in as its own user. The first client is root. A client usually knows the current password of
     /// its user.
     UserPerClient,
@@ -20,12 +20,12 @@ pub(super) enum CredentialStrategy {
 }
 
 /// Options that control how a synthetic history is generated.
-pub(crate) struct GeneratorOptions {
+pub(crate) struct HistoryGeneratorOptions {
     pub(super) clients: u64,
     /// Number of calls to generate. The setup calls, which create the initial users and roles, are not counted.
     pub(super) calls: u64,
     pub(super) workload: SyntheticWorkload,
-    pub(super) credentials: CredentialStrategy,
+    pub(super) credentials: ClientCredentialStrategy,
     /// Percentage of calls that are AuthStatus calls. Logins are not counted in the total.
     pub(super) status_percent: u64,
     /// Percentage of calls that are administrative operations on users and roles. Logins and AuthStatus calls are not
@@ -60,10 +60,10 @@ pub(crate) struct GeneratorOptions {
     pub(crate) skips_login_read_index: bool,
 }
 
-impl GeneratorOptions {
+impl HistoryGeneratorOptions {
     /// Returns the options for a long history with many users and keys, in which most calls are allowed. No token
     /// expires in such a history: even a million calls take less virtual time than a token's lifetime.
-    pub(super) fn large(calls: u64) -> GeneratorOptions {
+    pub(super) fn large(calls: u64) -> HistoryGeneratorOptions {
         let roles: Vec<Text> = (0..16).map(|n| format!("p{n:02}").into()).collect();
         let keys = roles
             .iter()
@@ -81,11 +81,11 @@ impl GeneratorOptions {
             admin_weights: LARGE_ADMIN_WEIGHTS,
             data_weights: LARGE_DATA,
         };
-        GeneratorOptions {
+        HistoryGeneratorOptions {
             clients: 64,
             calls,
             workload,
-            credentials: CredentialStrategy::UserPerClient,
+            credentials: ClientCredentialStrategy::UserPerClient,
             status_percent: 0,
             admin_percent: 60,
             lost: (5, 1000),
@@ -106,7 +106,11 @@ impl GeneratorOptions {
     /// The tests of the search use fixed seeds. Each seed was chosen because its history exercises particular inference
     /// rules of the search. New seeds must be chosen if these options change, or if the generator consumes its random
     /// numbers in a different order.
-    pub(crate) fn client_only(clients: u64, calls: u64, lost_percent: u64) -> GeneratorOptions {
+    pub(crate) fn client_only(
+        clients: u64,
+        calls: u64,
+        lost_percent: u64,
+    ) -> HistoryGeneratorOptions {
         let keys = texts(&[
             "/app/a", "/app/b", "/app/c", "/ops/a", "/ops/b", "/log/a", "/web/a", "/web/b",
         ]);
@@ -124,11 +128,11 @@ impl GeneratorOptions {
             admin_weights: CLIENT_ONLY_ADMIN,
             data_weights: CLIENT_ONLY_DATA,
         };
-        GeneratorOptions {
+        HistoryGeneratorOptions {
             clients,
             calls,
             workload,
-            credentials: CredentialStrategy::GuessedPasswords,
+            credentials: ClientCredentialStrategy::GuessedPasswords,
             status_percent: 3,
             admin_percent: 30,
             lost: (lost_percent, 100),
@@ -146,7 +150,7 @@ impl GeneratorOptions {
     /// Returns the options for the histories with which the checker is tested. These histories are short but eventful:
     /// members pause and restart, tokens expire, auth is enabled and disabled, and many calls are rejected.
     #[cfg_attr(not(test), expect(dead_code, reason = "only tests use this preset"))]
-    pub(crate) fn with_faults(token_rules: TokenRules) -> GeneratorOptions {
+    pub(crate) fn with_faults(token_rules: TokenRules) -> HistoryGeneratorOptions {
         let ranges = [("/app/", "/app0"), ("/app/x", ""), ("/b", "\0"), ("z", "a")];
         let workload = SyntheticWorkload {
             users: texts(&["alice", "alice", "bob", ROOT]),
@@ -161,11 +165,11 @@ impl GeneratorOptions {
             admin_weights: FAULTS_ADMIN,
             data_weights: FAULTS_DATA,
         };
-        GeneratorOptions {
+        HistoryGeneratorOptions {
             clients: 5,
             calls: 135,
             workload,
-            credentials: CredentialStrategy::SharedTokens,
+            credentials: ClientCredentialStrategy::SharedTokens,
             status_percent: 3,
             admin_percent: 41,
             lost: (5, 100),

@@ -5,7 +5,7 @@ use super::call::{CallProcessingStage, FakeCall};
 use super::client::FakeClients;
 use super::cluster::FakeCluster;
 use super::operations::choose_weighted;
-use super::options::GeneratorOptions;
+use super::options::HistoryGeneratorOptions;
 use super::recorder::MEMBERS;
 use crate::random::Rng;
 use crate::record::{History, Op, What};
@@ -42,7 +42,7 @@ const FAULT_WEIGHTS: &[(u64, SyntheticFaultKind)] = &[
 ];
 
 struct CallScheduler<'a> {
-    options: &'a GeneratorOptions,
+    options: &'a HistoryGeneratorOptions,
     rng: Rng,
     cluster: FakeCluster<'a>,
     clients: FakeClients<'a>,
@@ -62,7 +62,7 @@ struct CallScheduler<'a> {
 
 /// Generates the history for `seed`. Also returns the call numbers in the order in which the fake cluster executed the
 /// calls. That list includes the calls that took effect although their responses were lost.
-pub(crate) fn generate_with(seed: u64, options: &GeneratorOptions) -> (History, Vec<u64>) {
+pub(crate) fn generate_with(seed: u64, options: &HistoryGeneratorOptions) -> (History, Vec<u64>) {
     let mut scheduler = CallScheduler {
         options,
         rng: Rng(seed),

@@ -54,7 +54,7 @@ fn checker_finds_one_wrong_auth_decision_among_thousands() {
 }
 
 #[test]
-fn checker_finds_one_wrongly_denied_read_among_thousands() {
+fn checker_finds_one_wrongly_denied_read_among_thousands_of_calls() {
     let mut history = generate(20_000, 3);
     let is_read = |event: &Event| {
         matches!(&event.what, What::Return { outcome: Outcome::Ok(reply), .. }

@@ -5,7 +5,7 @@
 //! can undo a concurrent change.
 
 use super::auth::V2Auth;
-use super::call::CompletedChanges;
+use super::call::CompletedAuthChanges;
 use crate::text::Text;
 use std::collections::BTreeSet;
 use std::hash::{Hash, Hasher};
@@ -14,8 +14,8 @@ use std::sync::Arc;
 /// Record of all earlier states of the v2 API's users and roles. A lagging member may still be using one of these
 /// states.
 #[derive(Clone, Debug, Default, PartialEq, Hash)]
-pub(super) struct AuthHistory {
-    snapshots: Vec<AuthSnapshot>,
+pub(super) struct V2AuthHistory {
+    snapshots: Vec<V2AuthStateBeforeChange>,
     /// Grants that may or may not exist. A concurrent change to the same user or role may have overwritten each of
     /// them.
     uncertain: BTreeSet<GrantEntry>,
@@ -23,17 +23,17 @@ pub(super) struct AuthHistory {
 
 /// One grant in the v2 API: either a role that is granted to a user, or a key pattern that is granted to a role. The
 /// tuple holds the kind of the recipient (user or role), the recipient's name, and the granted role or pattern.
-type GrantEntry = (GrantHolder, Text, Text);
+type GrantEntry = (GrantRecipientKind, Text, Text);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-enum GrantHolder {
+enum GrantRecipientKind {
     User,
     Role,
 }
 
 /// The users and roles of the v2 API as they were just before one call changed them.
 #[derive(Clone, Debug)]
-struct AuthSnapshot {
+struct V2AuthStateBeforeChange {
     /// Number of the call that made the change.
     change: u64,
     auth: Arc<V2Auth>,
@@ -41,21 +41,21 @@ struct AuthSnapshot {
 
 /// Equality compares only the number of the call that made the change. Comparing the auth states is unnecessary,
 /// because the same changes in the same order always produce the same auth states.
-impl PartialEq for AuthSnapshot {
-    fn eq(&self, other: &AuthSnapshot) -> bool {
+impl PartialEq for V2AuthStateBeforeChange {
+    fn eq(&self, other: &V2AuthStateBeforeChange) -> bool {
         self.change == other.change
     }
 }
 
-impl Hash for AuthSnapshot {
+impl Hash for V2AuthStateBeforeChange {
     fn hash<H: Hasher>(&self, state: &mut H) {
         self.change.hash(state);
     }
 }
 
-impl AuthHistory {
+impl V2AuthHistory {
     /// Records that a call changed the auth state from `before` to `after`.
-    pub(super) fn add(&mut self, before: &V2Auth, after: &V2Auth, context: &CompletedChanges) {
+    pub(super) fn add(&mut self, before: &V2Auth, after: &V2Auth, context: &CompletedAuthChanges) {
         let own = differences(before, after);
         let touched: BTreeSet<_> = own.iter().map(|(kind, name, _)| (*kind, name)).collect();
         let mut uncertain = BTreeSet::new();
@@ -70,7 +70,7 @@ impl AuthHistory {
         }
         self.uncertain.retain(|grant| !own.contains(grant));
         self.uncertain.extend(uncertain);
-        self.snapshots.push(AuthSnapshot {
+        self.snapshots.push(V2AuthStateBeforeChange {
             change: context.call,
             auth: Arc::new(before.clone()),
         });
@@ -81,7 +81,10 @@ impl AuthHistory {
     ///
     /// `context` lists the changes that the member is known to have applied. States from before those changes are not
     /// returned.
-    pub(super) fn stale_states(&self, context: &CompletedChanges) -> impl Iterator<Item = &V2Auth> {
+    pub(super) fn stale_states(
+        &self,
+        context: &CompletedAuthChanges,
+    ) -> impl Iterator<Item = &V2Auth> {
         let mut moments = self.snapshots.iter();
         let known = moments.rposition(|snapshot| context.on_member.contains(&snapshot.change));
         let from = known.map_or(0, |known| known + 1);
@@ -99,8 +102,10 @@ impl AuthHistory {
         let mut auth = (!self.uncertain.is_empty()).then(|| now.clone())?;
         for (kind, name, item) in &self.uncertain {
             let lists = match kind {
-                GrantHolder::User => [auth.users.get_mut(name).map(|user| &mut user.roles), None],
-                GrantHolder::Role => match auth.roles.get_mut(name) {
+                GrantRecipientKind::User => {
+                    [auth.users.get_mut(name).map(|user| &mut user.roles), None]
+                }
+                GrantRecipientKind::Role => match auth.roles.get_mut(name) {
                     Some(role) => [Some(&mut role.read), Some(&mut role.write)],
                     None => [None, None],
                 },
@@ -122,11 +127,11 @@ fn differences(one: &V2Auth, other: &V2Auth) -> BTreeSet<GrantEntry> {
     let items = |auth: &V2Auth| -> BTreeSet<GrantEntry> {
         let users = auth.users.iter().flat_map(|(name, user)| {
             let roles = user.roles.iter();
-            roles.map(|role| (GrantHolder::User, name.clone(), role.clone()))
+            roles.map(|role| (GrantRecipientKind::User, name.clone(), role.clone()))
         });
         let roles = auth.roles.iter().flat_map(|(name, role)| {
             let patterns = role.read.union(&role.write);
-            patterns.map(|pattern| (GrantHolder::Role, name.clone(), pattern.clone()))
+            patterns.map(|pattern| (GrantRecipientKind::Role, name.clone(), pattern.clone()))
         });
         users.chain(roles).collect()
     };

@@ -17,7 +17,7 @@ mod tests;
 use crate::linearizability::{History as Calls, Pending, check};
 use crate::record::{Event, History, Op, Outcome, V2Ask, What};
 use crate::verdict::{Verdict, VerdictKind};
-use call::{CompletedChanges, V2Call, V2Response};
+use call::{CompletedAuthChanges, V2Call, V2Response};
 use model::V2Model;
 use std::collections::BTreeMap;
 
@@ -25,7 +25,7 @@ use std::collections::BTreeMap;
 const PROPERTY: &str = "P20";
 
 /// A history that has been split into two parts: the calls to etcd's v2 API, and all other events.
-pub(crate) struct V2SplitHistory {
+pub(crate) struct HistorySplitByApiVersion {
     calls: Calls<V2Model>,
     /// The v2 calls of the history. Each call also lists the changes to users and roles that had completed before the
     /// call was sent.
@@ -37,7 +37,7 @@ pub(crate) struct V2SplitHistory {
 }
 
 /// Separates the v2 calls from the rest of a history. Returns `None` if there are no v2 calls.
-pub(crate) fn split(history: &History) -> Option<V2SplitHistory> {
+pub(crate) fn split(history: &History) -> Option<HistorySplitByApiVersion> {
     let is_v2 = |event: &&Event| match &event.what {
         What::Invoke { op, .. } => matches!(**op, Op::V2 { .. }),
         _ => false,
@@ -64,7 +64,7 @@ pub(crate) fn split(history: &History) -> Option<V2SplitHistory> {
         header,
         events: rest,
     };
-    Some(V2SplitHistory {
+    Some(HistorySplitByApiVersion {
         calls: read(history, false),
         calls_with_context: read(history, true),
         members,
@@ -100,7 +100,7 @@ fn read(history: &History, with_context: bool) -> Calls<V2Model> {
                         let known = changes.iter().filter(|(_, at)| !here || at == member);
                         known.map(|(change, _)| *change).collect()
                     };
-                    let context = with_context.then(|| CompletedChanges {
+                    let context = with_context.then(|| CompletedAuthChanges {
                         call: *call,
                         on_member: known(true),
                         anywhere: known(false),
@@ -172,7 +172,7 @@ fn answer(outcome: &Outcome) -> Option<V2Response> {
     }
 }
 
-impl V2SplitHistory {
+impl HistorySplitByApiVersion {
     /// Checks that the v2 calls are linearizable. If they are not, the verdict also names any known causes of the
     /// violation, for example that a member used an outdated password.
     pub(crate) fn check_v2(&self) -> Verdict {

@@ -1,7 +1,7 @@
 //! State of the v2 model, and the effect of an authorised call on it.
 
 use super::auth::{V2Auth, V2Role};
-use super::auth_history::AuthHistory;
+use super::auth_history::V2AuthHistory;
 use super::call::{V2Call, V2Response};
 use crate::record::V2Ask;
 use crate::text::Text;
@@ -15,7 +15,7 @@ pub(super) struct V2State {
     pub(super) keys: BTreeMap<Text, Vec<Text>>,
     /// Earlier states of the users and roles, which a lagging member may still be using. This is filled in only while
     /// the checker looks for the cause of a violation, and is empty otherwise.
-    pub(super) auth_history: AuthHistory,
+    pub(super) auth_history: V2AuthHistory,
 }
 
 impl V2State {

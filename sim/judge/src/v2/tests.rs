@@ -126,7 +126,7 @@ fn assert_verdict(more: Vec<TestCall>, kind: VerdictKind) {
 }
 
 #[test]
-fn correct_responses_pass_and_wrong_responses_are_violations() {
+fn v2_checker_accepts_correct_responses_and_rejects_wrong_ones() {
     let watch = || V2Ask::Watch { key: "/s".into() };
     let (right, wrong) = (VerdictKind::Ok, VerdictKind::Violation);
     assert_verdict(vec![("bob:p1", get(), "one"), ("", get(), "denied")], right);
@@ -230,7 +230,7 @@ fn root(member: u64, request: V2Ask) -> (u64, TestCall) {
 }
 
 #[test]
-fn verdict_names_the_cause_when_a_member_uses_stale_data() {
+fn verdict_names_the_stale_data_that_caused_a_wrong_response() {
     let watch = V2Ask::Watch { key: "/s".into() };
     let password = || V2Ask::User {
         name: "bob".into(),
@@ -286,7 +286,7 @@ fn verdict_names_the_cause_when_a_member_uses_stale_data() {
 }
 
 #[test]
-fn verdict_names_stale_auth_flag_lost_update_and_non_atomic_check() {
+fn verdict_names_auth_toggle_and_race_anomalies_as_causes() {
     let no_guests = V2Ask::RoleDelete {
         role: "guest".into(),
     };
@@ -321,7 +321,7 @@ fn verdict_names_stale_auth_flag_lost_update_and_non_atomic_check() {
 /// In this history, the member that gives the wrong response had itself acknowledged the revocation. Stale data on that
 /// member therefore cannot be the cause.
 #[test]
-fn verdict_names_no_cause_if_no_known_anomaly_explains_the_violation() {
+fn verdict_names_no_cause_for_a_violation_of_unknown_kind() {
     let mut calls = auth_setup();
     calls.extend([("root:p1", revoke(), ""), ("bob:p1", get(), "one")]);
     let verdict = split(&history(calls)).unwrap().check_v2();

@@ -106,7 +106,7 @@ fn each_example_history_gets_its_expected_verdict() {
 type TextTransform = fn(&str) -> String;
 
 #[test]
-fn line_endings_whitespace_and_byte_order_mark_do_not_change_verdicts() {
+fn verdict_does_not_depend_on_whitespace_or_byte_order_mark() {
     let transforms: [(&str, TextTransform); 7] = [
         ("CRLF", |text| text.replace('\n', "\r\n")),
         ("a byte order mark", |text| format!("\u{feff}{text}")),
@@ -136,7 +136,7 @@ fn line_endings_whitespace_and_byte_order_mark_do_not_change_verdicts() {
 }
 
 #[test]
-fn histories_from_other_checkers_get_the_same_verdicts_here() {
+fn verdicts_match_those_of_other_linearizability_checkers() {
     let Some(folder) = std::env::var_os("GATEHOUSE_HISTORIES").map(PathBuf::from) else {
         // Write directly to stderr, bypassing the test harness's capture, so that the skip is visible.
         let notice = "skipped: GATEHOUSE_HISTORIES is not set to a folder with histories of other checkers\n";

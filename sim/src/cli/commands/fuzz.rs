@@ -7,7 +7,7 @@ use crate::cli::args::{FuzzArgs, SEEDS_MAX, SeedSequence};
 use crate::cli::checked_args::ValidatedArgs;
 use crate::cli::interrupt::InterruptFlag;
 use crate::cli::progress::print_stderr;
-use crate::cli::results_file::{ResultsFile, StoredRunResult};
+use crate::cli::results_file::{FuzzResultsFile, StoredRunResult};
 use gatehouse::planted::Bug;
 use gatehouse_sim::fuzz::{self, FuzzProfile};
 use gatehouse_sim::run::{COMMIT, RunSpec, run_each};
@@ -49,7 +49,7 @@ impl FuzzArgs {
         seeds: SeedSequence,
         args: &ValidatedArgs,
         report: &mut RunReporter<'_, W>,
-    ) -> Result<(Option<ResultsFile>, Vec<StoredRunResult>), CommandError> {
+    ) -> Result<(Option<FuzzResultsFile>, Vec<StoredRunResult>), CommandError> {
         if !args.bugs.is_empty() || args.backwards {
             if self.resume {
                 let problem = "--resume cannot be used with --bug";
@@ -59,17 +59,17 @@ impl FuzzArgs {
         }
         let path = self.results_path(args);
         if !self.resume {
-            let (file, backup) = ResultsFile::create(&path)?;
+            let (file, backup) = FuzzResultsFile::create(&path)?;
             if let Some(backup) = backup {
                 let note = format!(
                     "saved the results of an earlier fuzz session as {}",
                     backup.display()
                 );
-                report.warn(&note, ExitStatus::Expected);
+                report.warn(&note, ExitStatus::Success);
             }
             return Ok((Some(file), Vec::new()));
         }
-        let (file, mut runs) = ResultsFile::resume(&path)?;
+        let (file, mut runs) = FuzzResultsFile::resume(&path)?;
         // The user may request fewer seeds than the earlier session ran.
         runs.truncate(seeds.count);
         if let Some(other) = runs.iter().find(|run| run.commit() != COMMIT) {
@@ -110,7 +110,7 @@ pub(crate) fn execute(
         print_stderr(
             "nothing to run: this shard is empty, because there are fewer seeds than shards",
         );
-        return Ok(ExitStatus::Expected);
+        return Ok(ExitStatus::Success);
     }
     let bugs = args.bug_runs();
     let total = seeds.count.saturating_mul(bugs.len());
@@ -213,7 +213,7 @@ mod tests {
     use clap::Parser as _;
 
     #[test]
-    fn empty_shard_succeeds_without_output() {
+    fn fuzz_command_succeeds_if_its_shard_has_no_seeds() {
         let directory = tempfile::tempdir().unwrap();
         let report = directory.path().join("report");
         let line = "gatehouse-sim fuzz --seeds 1..3 --shard 4/4 --report";
@@ -226,7 +226,7 @@ mod tests {
         let mut out = Vec::new();
         assert_eq!(
             execute(&session, &checked, &mut out).unwrap(),
-            ExitStatus::Expected
+            ExitStatus::Success
         );
         assert!(out.is_empty());
     }

@@ -23,7 +23,7 @@ pub(crate) enum ExitStatus {
     /// The command succeeded. Without `--bug`, this means that every run passed. With `--bug`, it means that the
     /// planted bug was detected.
     #[default]
-    Expected = 0,
+    Success = 0,
     /// The command failed. Without `--bug`, this means that a safety violation was found. With `--bug`, it means that
     /// the planted bug was not detected.
     Violation = 1,
@@ -41,7 +41,7 @@ impl ExitStatus {
     /// Returns the exit status for a verdict.
     pub(crate) fn of(kind: VerdictKind) -> ExitStatus {
         match kind {
-            VerdictKind::Ok => ExitStatus::Expected,
+            VerdictKind::Ok => ExitStatus::Success,
             VerdictKind::Violation => ExitStatus::Violation,
             VerdictKind::Stuck => ExitStatus::Stuck,
             VerdictKind::Nondeterminism => ExitStatus::Nondeterminism,
@@ -51,11 +51,11 @@ impl ExitStatus {
 
     /// Returns the more severe of two exit statuses.
     ///
-    /// From least to most severe, the order is `Expected`, `Undecided`, `Stuck`, `Violation`, `Nondeterminism`,
+    /// From least to most severe, the order is `Success`, `Undecided`, `Stuck`, `Violation`, `Nondeterminism`,
     /// `Usage`. The last two rank highest because they make all other results unreliable.
     pub(crate) fn worse(self, other: ExitStatus) -> ExitStatus {
         let severity = |exit: ExitStatus| match exit {
-            ExitStatus::Expected => 0,
+            ExitStatus::Success => 0,
             ExitStatus::Undecided => 1,
             ExitStatus::Stuck => 2,
             ExitStatus::Violation => 3,
@@ -97,7 +97,7 @@ mod tests {
             exits
                 .iter()
                 .copied()
-                .fold(ExitStatus::Expected, ExitStatus::worse)
+                .fold(ExitStatus::Success, ExitStatus::worse)
         };
         assert_eq!(
             worst(&[
@@ -112,9 +112,9 @@ mod tests {
             ExitStatus::Nondeterminism
         );
         assert_eq!(
-            worst(&[ExitStatus::Expected, ExitStatus::Undecided]),
+            worst(&[ExitStatus::Success, ExitStatus::Undecided]),
             ExitStatus::Undecided
         );
-        assert_eq!(worst(&[]), ExitStatus::Expected);
+        assert_eq!(worst(&[]), ExitStatus::Success);
     }
 }

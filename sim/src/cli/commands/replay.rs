@@ -2,7 +2,7 @@
 
 use super::selection::{SelectedPlan, select_plan};
 use super::{CommandError, ExitStatus, fuzz, run};
-use crate::cli::args::{PlanArgs, SeedArgs};
+use crate::cli::args::{PlanSelectionArgs, SeedArgs};
 use crate::cli::checked_args::ValidatedArgs;
 use std::io::Write;
 
@@ -14,7 +14,7 @@ const VERBOSE_LOG_FILTER: &str = "warn,gatehouse=debug,gatehouse_sim=debug";
 /// # Errors
 /// Returns an error if the arguments are invalid or the output cannot be written.
 pub(crate) fn execute(
-    plan_args: &PlanArgs,
+    plan_args: &PlanSelectionArgs,
     verbose: bool,
     mut args: ValidatedArgs,
     out: &mut impl Write,

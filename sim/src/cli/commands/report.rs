@@ -7,7 +7,7 @@ use crate::cli::checked_args::ValidatedArgs;
 use crate::cli::file_error::with_path;
 use crate::cli::options::OutputFormat;
 use crate::cli::output::{ResultsTable, json_line};
-use crate::cli::results_file::{ResultsFile, StoredRunResult, deduplicate};
+use crate::cli::results_file::{FuzzResultsFile, StoredRunResult, deduplicate};
 use gatehouse_judge::assess;
 use gatehouse_judge::history_file::load_history;
 use gatehouse_judge::record::History;
@@ -25,7 +25,7 @@ const RESULTS_SUFFIX: &str = ".runs.jsonl";
 
 /// JSON output line for one HTML page.
 #[derive(Serialize)]
-struct ReportPageJsonLine<'p> {
+struct HtmlReportJsonLine<'p> {
     scenario: &'p str,
     seed: u64,
     verdict: VerdictKind,
@@ -51,7 +51,7 @@ pub(crate) fn execute(
     let history = load_history(path)?;
     let verdict = assess(&history).verdict;
     report_history(path, &history, &verdict, args, out)?;
-    Ok(ExitStatus::Expected)
+    Ok(ExitStatus::Success)
 }
 
 /// Writes the HTML report for a history, next to the history file. Then prints the verdict, the run's most important
@@ -68,7 +68,7 @@ fn report_history(
     match args.format {
         OutputFormat::Json => json_line(
             out,
-            &ReportPageJsonLine {
+            &HtmlReportJsonLine {
                 scenario: &header.scenario,
                 seed: header.seed,
                 verdict: verdict.kind,
@@ -146,7 +146,7 @@ fn summarise_histories(
         return Err(CommandError::Usage(problem));
     }
     let mut table = ResultsTable::with_cpu_time();
-    let mut exit = ExitStatus::Expected;
+    let mut exit = ExitStatus::Success;
     for file in files {
         let history = load_history(&file)?;
         let verdict = assess(&history).verdict;
@@ -180,7 +180,7 @@ fn summarise_directory(
 ) -> Result<ExitStatus, CommandError> {
     let mut runs = Vec::new();
     for file in files_with_suffix(directory, RESULTS_SUFFIX)? {
-        runs.extend(ResultsFile::read(&file)?);
+        runs.extend(FuzzResultsFile::read(&file)?);
     }
     if runs.is_empty() {
         return summarise_histories(directory, args, out);
@@ -188,7 +188,7 @@ fn summarise_directory(
     // The same seeds may have been run both with and without sharding.
     deduplicate(&mut runs);
     let mut table = ResultsTable::with_cpu_time();
-    let mut exit = ExitStatus::Expected;
+    let mut exit = ExitStatus::Success;
     let mut failures_by_kind: BTreeMap<String, Vec<&StoredRunResult>> = BTreeMap::new();
     for run in &runs {
         table.add(&run.summary(), 1);

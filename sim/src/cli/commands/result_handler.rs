@@ -2,12 +2,12 @@
 //! violated property.
 
 use super::run::RunReporter;
-use super::shrink::{ShrinkOutcome, not_reproduced_message, shrink_and_save};
+use super::shrink::{MinimisationOutcome, not_reproduced_message, shrink_and_save};
 use super::{CommandError, ExitStatus};
 use crate::cli::args::FuzzArgs;
 use crate::cli::checked_args::ValidatedArgs;
 use crate::cli::report_directory::write_plan;
-use crate::cli::results_file::ResultsFile;
+use crate::cli::results_file::FuzzResultsFile;
 use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_sim::fuzz::{self, FuzzProfile};
 use gatehouse_sim::run::FinishedRun;
@@ -24,7 +24,7 @@ const SHRINKS_PER_PROPERTY_MAX: u32 = 3;
 pub(super) struct FuzzResultHandler<'s> {
     session: &'s FuzzArgs,
     args: &'s ValidatedArgs,
-    results: Option<ResultsFile>,
+    results: Option<FuzzResultsFile>,
     /// Returns whether fuzzing should stop. The minimiser also polls this function, so that fuzzing can stop promptly
     /// even while a failing plan is being minimised.
     should_stop: &'s dyn Fn() -> bool,
@@ -37,7 +37,7 @@ impl<'s> FuzzResultHandler<'s> {
     pub(super) fn new(
         session: &'s FuzzArgs,
         args: &'s ValidatedArgs,
-        results: Option<ResultsFile>,
+        results: Option<FuzzResultsFile>,
         should_stop: &'s dyn Fn() -> bool,
     ) -> FuzzResultHandler<'s> {
         FuzzResultHandler {
@@ -81,8 +81,10 @@ impl<'s> FuzzResultHandler<'s> {
         match shrink_and_save(&plan, run, self.args, &|| {
             is_timed_out() || (self.should_stop)()
         }) {
-            Ok(ShrinkOutcome::Stored(stored)) => report.print_text(&stored.text(self.args))?,
-            Ok(ShrinkOutcome::NotReproduced(plan_file)) => {
+            Ok(MinimisationOutcome::Stored(stored)) => {
+                report.print_text(&stored.text(self.args))?
+            }
+            Ok(MinimisationOutcome::NotReproduced(plan_file)) => {
                 report.warn(
                     &not_reproduced_message(run, &plan_file),
                     ExitStatus::Nondeterminism,
@@ -91,7 +93,7 @@ impl<'s> FuzzResultHandler<'s> {
             Err(failure) => {
                 let seed = run.seed;
                 let note = format!("cannot save the minimised plan of seed {seed}: {failure}");
-                report.warn(&note, ExitStatus::Expected);
+                report.warn(&note, ExitStatus::Success);
             }
         }
         Ok(())
@@ -126,7 +128,7 @@ mod tests {
     use std::sync::Arc;
 
     #[test]
-    fn failure_that_does_not_reproduce_is_saved_with_its_unminimised_plan() {
+    fn fuzzer_saves_the_original_plan_if_a_failure_does_not_reproduce() {
         let directory = tempfile::tempdir().unwrap();
         let line = "gatehouse-sim fuzz --seed 1 --profile disk --report";
         let line = line.split(' ').chain(directory.path().to_str());
@@ -140,13 +142,13 @@ mod tests {
         assert_eq!(run.verdict.kind, VerdictKind::Ok, "{:?}", run.verdict);
         run.verdict.kind = VerdictKind::Violation;
         let results = directory.path().join("runs.jsonl");
-        let (file, _) = ResultsFile::create(&results).unwrap();
+        let (file, _) = FuzzResultsFile::create(&results).unwrap();
         let mut out = Vec::new();
         let mut report = RunReporter::new(&checked, 1, None, &mut out).unwrap();
         let mut handler = FuzzResultHandler::new(&session, &checked, Some(file), &|| true);
         handler.handle(&mut report, &run).unwrap();
         assert_eq!(report.finish().unwrap(), ExitStatus::Nondeterminism);
-        let recorded = ResultsFile::read(&results).unwrap();
+        let recorded = FuzzResultsFile::read(&results).unwrap();
         assert_eq!(recorded[0].verdict, VerdictKind::Violation);
         let plan_file = directory.path().join("fuzz-disk-1.toml");
         assert_eq!(gatehouse_sim::plan::read(&plan_file).unwrap(), *plan);

@@ -148,7 +148,7 @@ impl<'r, W: Write> RunReporter<'r, W> {
             table: ResultsTable::default(),
             progress: ProgressDisplay::new(runs, time_limit, jobs, args.log.is_some()),
             jobs,
-            exit: ExitStatus::Expected,
+            exit: ExitStatus::Success,
             found_bugs: Vec::new(),
             with_bug: false,
             expects_full_coverage: false,
@@ -250,7 +250,7 @@ impl<'r, W: Write> RunReporter<'r, W> {
             .iter()
             .all(|bug| self.found_bugs.contains(&bug.slug()));
         if all_found && !self.found_bugs.is_empty() {
-            return Ok(ExitStatus::Expected);
+            return Ok(ExitStatus::Success);
         }
         if self.args.format == OutputFormat::Text {
             let missed = self.args.bugs.iter().map(|bug| bug.slug());

@@ -33,7 +33,7 @@ pub(crate) fn execute(
         Some(directory) => export_to(directory, args, out)?,
         None => list(args, out)?,
     }
-    Ok(ExitStatus::Expected)
+    Ok(ExitStatus::Success)
 }
 
 fn list(args: &ValidatedArgs, out: &mut impl Write) -> Result<(), CommandError> {

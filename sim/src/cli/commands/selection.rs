@@ -1,7 +1,7 @@
 //! Resolves the plan and seed arguments of the commands that take a single plan.
 
 use super::CommandError;
-use crate::cli::args::PlanArgs;
+use crate::cli::args::PlanSelectionArgs;
 use gatehouse_sim::fuzz::FuzzProfile;
 use gatehouse_sim::plan::scenarios::{self, Scenario};
 use std::path::{Path, PathBuf};
@@ -23,7 +23,7 @@ fn first_seed(scenario: &Scenario) -> u64 {
 ///
 /// # Errors
 /// Returns an error if the arguments conflict or the plan does not exist.
-pub(crate) fn select_plan(plan_args: &PlanArgs) -> Result<SelectedPlan, CommandError> {
+pub(crate) fn select_plan(plan_args: &PlanSelectionArgs) -> Result<SelectedPlan, CommandError> {
     let usage = |problem: &str| Err(CommandError::Usage(problem.to_owned()));
     match (plan_args.what.parse::<u64>(), &plan_args.scenario) {
         (Ok(_), _) if plan_args.seed.is_some() => {

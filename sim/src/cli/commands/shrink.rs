@@ -2,9 +2,9 @@
 
 use super::selection::{SelectedPlan, select_plan};
 use super::{CommandError, ExitStatus};
-use crate::cli::args::PlanArgs;
+use crate::cli::args::PlanSelectionArgs;
 use crate::cli::checked_args::ValidatedArgs;
-use crate::cli::found_plans::{self, PlanDestination};
+use crate::cli::found_plans::{self, PlanFileDestination};
 use crate::cli::interrupt::InterruptFlag;
 use crate::cli::options::OutputFormat;
 use crate::cli::output::json_line;
@@ -42,7 +42,7 @@ pub(crate) struct MinimisationSummary {
 }
 
 /// Outcome of an attempt to minimise a failing plan.
-pub(crate) enum ShrinkOutcome {
+pub(crate) enum MinimisationOutcome {
     /// The plan was minimised and saved.
     Stored(MinimisationSummary),
     /// The failure did not occur again when the plan was rerun. The plan was saved without minimisation, at this path.
@@ -54,7 +54,7 @@ pub(crate) enum ShrinkOutcome {
 /// # Errors
 /// Returns an error if the arguments are invalid, the run does not fail, or the output cannot be written.
 pub(crate) fn execute(
-    plan_args: &PlanArgs,
+    plan_args: &PlanSelectionArgs,
     time_limit: Option<Duration>,
     args: &ValidatedArgs,
     out: &mut impl Write,
@@ -89,8 +89,8 @@ pub(crate) fn execute(
     let is_timed_out = after(time_limit.unwrap_or(LONGEST));
     let saved = match shrink_and_save(&plan, &run, args, &|| is_timed_out() || interrupt.is_set())?
     {
-        ShrinkOutcome::Stored(saved) => saved,
-        ShrinkOutcome::NotReproduced(plan_file) => {
+        MinimisationOutcome::Stored(saved) => saved,
+        MinimisationOutcome::NotReproduced(plan_file) => {
             print_stderr(&not_reproduced_message(&run, &plan_file));
             return Ok(ExitStatus::Nondeterminism);
         }
@@ -99,7 +99,7 @@ pub(crate) fn execute(
         OutputFormat::Json => json_line(out, &saved)?,
         OutputFormat::Text => writeln!(out, "{}", saved.text(args))?,
     }
-    Ok(ExitStatus::Expected)
+    Ok(ExitStatus::Success)
 }
 
 /// Minimises a failing `plan` and saves the result. `failed` is the run in which the plan failed. Minimisation ends
@@ -115,7 +115,7 @@ pub(crate) fn shrink_and_save(
     failed: &FinishedRun,
     args: &ValidatedArgs,
     should_stop: &dyn Fn() -> bool,
-) -> Result<ShrinkOutcome, CommandError> {
+) -> Result<MinimisationOutcome, CommandError> {
     let start = Instant::now();
     let mut directory = ReportDirectory::new(args.report.clone())?;
     let mut bugs = args.bugs.iter().copied();
@@ -123,7 +123,7 @@ pub(crate) fn shrink_and_save(
     let options = args.options(bug);
     let Some(shrunk) = shrink(plan, failed.clone(), &options, args.jobs, should_stop) else {
         let plan_file = directory.store_with_plan(failed, plan)?;
-        return Ok(ShrinkOutcome::NotReproduced(plan_file));
+        return Ok(MinimisationOutcome::NotReproduced(plan_file));
     };
     let MinimisedPlan {
         plan: mut smaller,
@@ -137,7 +137,7 @@ pub(crate) fn shrink_and_save(
     run.scenario.clone_from(&smaller.name);
     run.history.header.scenario.clone_from(&smaller.name);
     directory.store_if_needed(&run)?;
-    Ok(ShrinkOutcome::Stored(MinimisationSummary {
+    Ok(MinimisationOutcome::Stored(MinimisationSummary {
         scenario: run.scenario,
         seed: run.seed,
         verdict: run.verdict.kind,
@@ -154,12 +154,16 @@ pub(crate) fn shrink_and_save(
 }
 
 /// Returns the directories and file names under which the minimised plan may be saved, in order of preference.
-fn destinations(plan: &Plan, failed: &FinishedRun, args: &ValidatedArgs) -> Vec<PlanDestination> {
+fn destinations(
+    plan: &Plan,
+    failed: &FinishedRun,
+    args: &ValidatedArgs,
+) -> Vec<PlanFileDestination> {
     let name = format!("{}-{}", plan.name, failed.seed);
     let bug = failed
         .bug
         .map(|slug| format!("-{}", slug.replace('/', "-")));
-    let beside_history = PlanDestination {
+    let beside_history = PlanFileDestination {
         directory: args.report.clone(),
         name: format!("{name}{}-shrunk", bug.unwrap_or_default()),
     };
@@ -167,7 +171,7 @@ fn destinations(plan: &Plan, failed: &FinishedRun, args: &ValidatedArgs) -> Vec<
         return vec![beside_history];
     }
     let directory = scenarios::directory().join("found");
-    vec![PlanDestination { directory, name }, beside_history]
+    vec![PlanFileDestination { directory, name }, beside_history]
 }
 
 /// Returns the message for a failure that did not recur with the same plan and seed. This means that the simulator is

@@ -46,7 +46,7 @@ const CHILD_CONFIGS: [ChildProcessConfig; 2] = [
 /// Result of one run, as a child process of the `twice` command prints it in JSON. It holds only the fields that are
 /// needed to compare the results of the two child processes.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
-struct ComparedRun {
+struct ChildProcessRunResult {
     scenario: String,
     seed: u64,
     bug: Option<String>,
@@ -108,7 +108,7 @@ pub(crate) fn execute(
             first.len()
         )?;
     }
-    Ok(ExitStatus::Expected)
+    Ok(ExitStatus::Success)
 }
 
 fn seed_arguments(seed_args: &SeedArgs) -> Vec<String> {
@@ -127,7 +127,7 @@ fn run_children(
     seeds: &[String],
     args: &ValidatedArgs,
     scratch: &ScratchDirectory,
-) -> Result<[Vec<ComparedRun>; 2], CommandError> {
+) -> Result<[Vec<ChildProcessRunResult>; 2], CommandError> {
     let program = std::env::current_exe()?;
     let mut running = Vec::new();
     for (number, config) in CHILD_CONFIGS.iter().enumerate() {
@@ -178,22 +178,22 @@ fn run_children(
         }
         results.push(lines);
     }
-    let [first, second] =
-        <[Vec<ComparedRun>; 2]>::try_from(results).expect("there are exactly two child processes");
+    let [first, second] = <[Vec<ChildProcessRunResult>; 2]>::try_from(results)
+        .expect("there are exactly two child processes");
     Ok([first, second])
 }
 
-fn parse(stdout: &[u8]) -> Result<Vec<ComparedRun>, CommandError> {
+fn parse(stdout: &[u8]) -> Result<Vec<ChildProcessRunResult>, CommandError> {
     let lines = stdout
         .split(|byte| *byte == b'\n')
         .filter(|line| !line.is_empty());
-    let parsed: Result<Vec<ComparedRun>, _> = lines.map(serde_json::from_slice).collect();
+    let parsed: Result<Vec<ChildProcessRunResult>, _> = lines.map(serde_json::from_slice).collect();
     parsed.map_err(|error| CommandError::Io(io::Error::new(io::ErrorKind::InvalidData, error)))
 }
 
 /// JSON output line for a run that differed between the two processes.
 #[derive(Serialize)]
-struct NondeterministicRunLine<'d> {
+struct NondeterministicRunJsonLine<'d> {
     scenario: &'d str,
     seed: u64,
     verdict: &'static str,
@@ -203,15 +203,15 @@ struct NondeterministicRunLine<'d> {
 }
 
 fn print_mismatch(
-    one: &ComparedRun,
-    other: &ComparedRun,
+    one: &ChildProcessRunResult,
+    other: &ChildProcessRunResult,
     args: &ValidatedArgs,
     out: &mut impl Write,
 ) -> io::Result<()> {
     match args.format {
         OutputFormat::Json => json_line(
             out,
-            &NondeterministicRunLine {
+            &NondeterministicRunJsonLine {
                 scenario: &one.scenario,
                 seed: one.seed,
                 verdict: "nondeterminism",
@@ -241,7 +241,7 @@ const CONTEXT_LINES: usize = 5;
 /// processes. The function repeats only that run in both processes, and prints the first line in which their traces
 /// differ.
 fn print_first_difference(
-    line: &ComparedRun,
+    line: &ChildProcessRunResult,
     command_args: &[OsString],
     args: &ValidatedArgs,
     scratch: &ScratchDirectory,

@@ -5,7 +5,7 @@ mod costs;
 mod disks;
 
 use crate::run::credentials::{jwt, tls};
-use crate::run::recorder::{ConnectivityOutage, HistoryRecorder, MemberStopReason};
+use crate::run::recorder::{HistoryRecorder, LinkOrMemberOutage, MemberStopReason};
 use gatehouse::config::{Config, CorruptionCheckConfig, ExtraConfig, Retention, V2Auth};
 use gatehouse::node::MemberError;
 use gatehouse::platform::{
@@ -70,7 +70,7 @@ impl SimulatedCluster {
         let spares = (1..).zip(&servers);
         for (member, spare) in spares.filter(|(member, _)| *member > plan.cluster.members) {
             spare.machine.leave_off();
-            recorder.start_outage(ConnectivityOutage::DownOrPaused(member));
+            recorder.start_outage(LinkOrMemberOutage::DownOrPaused(member));
             spare.out_of_service.store(true, Ordering::Relaxed);
             spare.spare.store(true, Ordering::Relaxed);
         }
@@ -137,7 +137,7 @@ impl SimulatedCluster {
         }
         self.recorder.fault(format!("kill n{member}"));
         self.recorder
-            .start_outage(ConnectivityOutage::DownOrPaused(member));
+            .start_outage(LinkOrMemberOutage::DownOrPaused(member));
         machine.cut_power();
     }
 
@@ -152,12 +152,12 @@ impl SimulatedCluster {
         }
         if machine.condition() != Condition::Down {
             self.recorder
-                .start_outage(ConnectivityOutage::DownOrPaused(member));
+                .start_outage(LinkOrMemberOutage::DownOrPaused(member));
             machine.cut_power();
         }
         self.recorder.fault(format!("restart n{member}"));
         self.recorder
-            .end_outage(ConnectivityOutage::DownOrPaused(member));
+            .end_outage(LinkOrMemberOutage::DownOrPaused(member));
         machine.start();
     }
 
@@ -198,7 +198,7 @@ impl SimulatedCluster {
         if self.machine(member).pause() {
             self.recorder.fault(format!("pause n{member}"));
             self.recorder
-                .start_outage(ConnectivityOutage::DownOrPaused(member));
+                .start_outage(LinkOrMemberOutage::DownOrPaused(member));
         }
     }
 
@@ -207,7 +207,7 @@ impl SimulatedCluster {
         if self.machine(member).resume() {
             self.recorder.fault(format!("resume n{member}"));
             self.recorder
-                .end_outage(ConnectivityOutage::DownOrPaused(member));
+                .end_outage(LinkOrMemberOutage::DownOrPaused(member));
         }
     }
 
@@ -215,7 +215,7 @@ impl SimulatedCluster {
     pub(crate) fn isolate(&self, member: u64) {
         self.recorder.fault(format!("isolate n{member}"));
         self.recorder
-            .start_outage(ConnectivityOutage::Isolated(member));
+            .start_outage(LinkOrMemberOutage::Isolated(member));
         self.net.clog_node(self.machine(member).node());
     }
 
@@ -223,7 +223,7 @@ impl SimulatedCluster {
     pub(crate) fn rejoin(&self, member: u64) {
         self.recorder.fault(format!("rejoin n{member}"));
         self.recorder
-            .end_outage(ConnectivityOutage::Isolated(member));
+            .end_outage(LinkOrMemberOutage::Isolated(member));
         self.net.unclog_node(self.machine(member).node());
     }
 
@@ -231,7 +231,7 @@ impl SimulatedCluster {
     /// partition blocks several links, so the calling code records one event for all of them.
     pub(crate) fn cut_link(&self, from: u64, to: u64) {
         self.recorder
-            .start_outage(ConnectivityOutage::LinkCut(from, to));
+            .start_outage(LinkOrMemberOutage::LinkCut(from, to));
         self.net
             .clog_link(self.machine(from).node(), self.machine(to).node());
     }
@@ -239,7 +239,7 @@ impl SimulatedCluster {
     /// Unblocks traffic from member `from` to member `to`.
     pub(crate) fn restore_link(&self, from: u64, to: u64) {
         self.recorder
-            .end_outage(ConnectivityOutage::LinkCut(from, to));
+            .end_outage(LinkOrMemberOutage::LinkCut(from, to));
         self.net
             .unclog_link(self.machine(from).node(), self.machine(to).node());
     }
@@ -291,7 +291,7 @@ impl SimulatedCluster {
         for member in members.clone() {
             self.net.unclog_node(self.machine(member).node());
             self.recorder
-                .end_outage(ConnectivityOutage::Isolated(member));
+                .end_outage(LinkOrMemberOutage::Isolated(member));
             for other in members.clone() {
                 self.restore_link(member, other);
             }
@@ -456,7 +456,7 @@ fn record_exit(
     out_of_service: &AtomicBool,
     recorder: &HistoryRecorder,
 ) {
-    recorder.start_outage(ConnectivityOutage::DownOrPaused(member));
+    recorder.start_outage(LinkOrMemberOutage::DownOrPaused(member));
     if matches!(result, Err(ServerError::Member(MemberError::Removed))) {
         out_of_service.store(true, Ordering::Relaxed);
         recorder.fault(format!("n{member} has left the cluster"));

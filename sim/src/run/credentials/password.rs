@@ -18,7 +18,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn password_depends_only_on_its_id() {
+    fn simulated_password_depends_only_on_its_id() {
         assert_eq!(password("old"), password("old"));
         assert_ne!(password("old"), password("new"));
         assert!(password("old").starts_with(PASSWORD_MARKER));

@@ -22,7 +22,7 @@ const LEADER_POLL_MS: u64 = 5;
 
 /// Longest wait for a new leader after a fault has partitioned one member from its peers. The unit is election
 /// timeouts.
-const ELECTION_TIMEOUTS_MAX: u64 = 20;
+const LEADER_WAIT_ELECTION_TIMEOUTS: u64 = 20;
 
 /// How long a slow network link stays open each time, in milliseconds. The simulator makes a link slow by blocking and
 /// opening it in turns. The link stays open long enough to deliver the messages that have queued up.
@@ -248,7 +248,8 @@ async fn cut_peers(context: &RunContext, member: u64, duration: Option<Duration>
     context.recorder.fault(format!("cut {description}"));
     links(&[member], &peers, LinkDirection::Both)
         .for_each(|(from, to)| context.cluster.cut_link(from, to));
-    let timeout = Duration::from_millis(context.plan.cluster.election_ms * ELECTION_TIMEOUTS_MAX);
+    let timeout =
+        Duration::from_millis(context.plan.cluster.election_ms * LEADER_WAIT_ELECTION_TIMEOUTS);
     let start = tokio::time::Instant::now();
     let current_leader = |context: &RunContext| context.recorder.leader();
     while current_leader(context).is_none_or(|leader| leader == member) && start.elapsed() < timeout

@@ -31,7 +31,7 @@ const CONNECTION_TIMEOUT: Duration = PEER_KEEPALIVE
 /// A condition that prevents the delivery of raft messages, such as a blocked network link. The fields of the variants
 /// identify members by the number of their simulated machine, starting at 1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum ConnectivityOutage {
+pub(crate) enum LinkOrMemberOutage {
     /// The network link from the first member to the second is blocked.
     LinkCut(u64, u64),
     /// All traffic to and from the member is blocked.
@@ -48,7 +48,7 @@ pub(super) struct RaftMessageLog {
     evicted: u64,
     /// For each outage, the periods in which it was in effect, in chronological order. A period is a start time and an
     /// end time in microseconds. The end time is `None` if the outage is still in effect.
-    outages: BTreeMap<ConnectivityOutage, Vec<(u64, Option<u64>)>>,
+    outages: BTreeMap<LinkOrMemberOutage, Vec<(u64, Option<u64>)>>,
 }
 
 struct SentRaftMessage {
@@ -88,7 +88,7 @@ impl RaftMessageLog {
 
     /// Records that `outage` begins to block raft messages at time `at_us`. Does nothing if the same outage is already
     /// in effect.
-    pub(super) fn start_outage(&mut self, at_us: u64, outage: ConnectivityOutage) {
+    pub(super) fn start_outage(&mut self, at_us: u64, outage: LinkOrMemberOutage) {
         let times = self.outages.entry(outage).or_default();
         if times.last().is_none_or(|(_, end)| end.is_some()) {
             times.push((at_us, None));
@@ -96,7 +96,7 @@ impl RaftMessageLog {
     }
 
     /// Records the end of an outage, if the outage is active.
-    pub(super) fn end_outage(&mut self, at_us: u64, outage: ConnectivityOutage) {
+    pub(super) fn end_outage(&mut self, at_us: u64, outage: LinkOrMemberOutage) {
         let last = self
             .outages
             .get_mut(&outage)
@@ -164,12 +164,12 @@ impl RaftMessageLog {
             .expect("the connection timeout is only a few seconds");
         let closed_at_us = sent.at_us + timeout_us;
         let reasons = [
-            (ConnectivityOutage::LinkCut(from, to), "partition"),
-            (ConnectivityOutage::LinkCut(to, from), "partition"),
-            (ConnectivityOutage::Isolated(from), "partition"),
-            (ConnectivityOutage::Isolated(to), "partition"),
-            (ConnectivityOutage::DownOrPaused(to), "receiver unavailable"),
-            (ConnectivityOutage::DownOrPaused(from), "sender stopped"),
+            (LinkOrMemberOutage::LinkCut(from, to), "partition"),
+            (LinkOrMemberOutage::LinkCut(to, from), "partition"),
+            (LinkOrMemberOutage::Isolated(from), "partition"),
+            (LinkOrMemberOutage::Isolated(to), "partition"),
+            (LinkOrMemberOutage::DownOrPaused(to), "receiver unavailable"),
+            (LinkOrMemberOutage::DownOrPaused(from), "sender stopped"),
         ];
         let encountered = reasons.iter().filter_map(|(outage, reason)| {
             let since = self.first_active_time(*outage, sent.at_us)?;
@@ -186,7 +186,7 @@ impl RaftMessageLog {
     /// Returns the first time, no earlier than `at_us`, at which `outage` is in effect. This is `at_us` itself if the
     /// outage is in effect then, and otherwise the time at which it next begins. Returns `None` if it is not in effect
     /// at any such time.
-    fn first_active_time(&self, outage: ConnectivityOutage, at_us: u64) -> Option<u64> {
+    fn first_active_time(&self, outage: LinkOrMemberOutage, at_us: u64) -> Option<u64> {
         let times = self.outages.get(&outage)?;
         let ended = times.partition_point(|(_, end)| end.is_some_and(|end| end < at_us));
         times.get(ended).map(|(begin, _)| at_us.max(*begin))
@@ -211,7 +211,7 @@ mod tests {
 
     /// Simulates a 60 s run with the given outages, in which member n1 sends a raft message to n2 after 5 s and the
     /// message never arrives. Returns the outcome that is recorded for the message.
-    fn undelivered_outcome(outages: &[(ConnectivityOutage, u64, u64)]) -> MessageEnd {
+    fn undelivered_outcome(outages: &[(LinkOrMemberOutage, u64, u64)]) -> MessageEnd {
         let mut messages = RaftMessageLog::default();
         for (outage, begin, end) in outages {
             messages.start_outage(*begin, *outage);
@@ -223,11 +223,11 @@ mod tests {
 
     /// Test case for a lost raft message. The first element lists the outages, each with its start and end time. The
     /// second is the reason that should be reported for the loss.
-    type MessageLossCase = (&'static [(ConnectivityOutage, u64, u64)], &'static str);
+    type MessageLossCase = (&'static [(LinkOrMemberOutage, u64, u64)], &'static str);
 
     #[test]
     fn lost_raft_message_is_attributed_to_the_first_outage_it_encountered() {
-        use ConnectivityOutage::{DownOrPaused, Isolated, LinkCut};
+        use LinkOrMemberOutage::{DownOrPaused, Isolated, LinkCut};
         let rows: &[MessageLossCase] = &[
             (&[], "no connection"),
             (&[(LinkCut(1, 2), 4_000_000, 6_000_000)], "partition"),

@@ -10,7 +10,7 @@ mod trace;
 mod votes;
 
 pub(crate) use members::peer_url;
-pub(crate) use messages::ConnectivityOutage;
+pub(crate) use messages::LinkOrMemberOutage;
 pub(crate) use stop_reason::MemberStopReason;
 
 use gatehouse::message_hooks::{self, MessageFate, MessageInfo, MessageObserver};
@@ -98,14 +98,14 @@ impl HistoryRecorder {
 
     /// Records the start of an outage that blocks raft messages: a blocked network link, or a member that is isolated,
     /// down or paused.
-    pub(crate) fn start_outage(&self, outage: ConnectivityOutage) {
+    pub(crate) fn start_outage(&self, outage: LinkOrMemberOutage) {
         if let Some(messages) = &mut self.record().messages {
             messages.start_outage(now_us(), outage);
         }
     }
 
     /// Records the end of an outage, such as a network partition, that blocked raft messages.
-    pub(crate) fn end_outage(&self, outage: ConnectivityOutage) {
+    pub(crate) fn end_outage(&self, outage: LinkOrMemberOutage) {
         if let Some(messages) = &mut self.record().messages {
             messages.end_outage(now_us(), outage);
         }
@@ -202,7 +202,7 @@ impl HistoryRecorder {
 
     /// Returns an observer that records the events reported by `member`.
     pub(crate) fn observer(&self, member: u64) -> Arc<dyn Observer> {
-        Arc::new(MemberObserver {
+        Arc::new(MemberEventRecorder {
             member,
             recorder: self.clone(),
         })
@@ -276,12 +276,12 @@ fn micros(time: Duration) -> u64 {
 }
 
 /// Observer that records the events reported by one member.
-struct MemberObserver {
+struct MemberEventRecorder {
     member: u64,
     recorder: HistoryRecorder,
 }
 
-impl Observer for MemberObserver {
+impl Observer for MemberEventRecorder {
     fn voted(&self, term: u64, candidate: u64) {
         self.recorder
             .record()

@@ -45,7 +45,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn disk_errors_are_distinguished_from_store_corruption() {
+    fn member_stop_reason_distinguishes_disk_errors_from_store_corruption() {
         let disk = MemberError::Disk(std::io::Error::other("x"));
         let lost = MemberError::LostEntries {
             acknowledged: 2,

@@ -1,6 +1,6 @@
 //! A gateway request that is ready to be forwarded to a gRPC service.
 
-use super::codec::DynamicCodec;
+use super::codec::DynamicMessageCodec;
 use axum::Router;
 use http::uri::PathAndQuery;
 use http::{HeaderMap, HeaderName};
@@ -18,21 +18,21 @@ const METADATA_PREFIX: &str = "grpc-metadata-";
 
 /// A request to the JSON gateway that is ready to be forwarded as a gRPC call. It holds the gRPC method, the services
 /// that implement the method, and the client's metadata.
-pub(super) struct GatewayCall {
+pub(super) struct JsonGatewayCall {
     pub(super) method: MethodDescriptor,
     pub(super) body_bytes_max: usize,
     services: Router,
     metadata: MetadataMap,
 }
 
-impl GatewayCall {
+impl JsonGatewayCall {
     /// Creates a call, taking its gRPC metadata from the HTTP request's `headers`.
     pub(super) fn new(
         method: MethodDescriptor,
         services: Router,
         headers: &HeaderMap,
         body_bytes_max: usize,
-    ) -> GatewayCall {
+    ) -> JsonGatewayCall {
         let mut forwarded = HeaderMap::new();
         for (name, value) in headers {
             let metadata_name: Option<HeaderName> =
@@ -46,7 +46,7 @@ impl GatewayCall {
                 forwarded.append(name, value.clone());
             }
         }
-        GatewayCall {
+        JsonGatewayCall {
             method,
             body_bytes_max,
             services,
@@ -59,7 +59,7 @@ impl GatewayCall {
     pub(super) fn into_request<M>(
         self,
         message: M,
-    ) -> (Grpc<Router>, Request<M>, PathAndQuery, DynamicCodec) {
+    ) -> (Grpc<Router>, Request<M>, PathAndQuery, DynamicMessageCodec) {
         let service = self.method.parent_service().full_name().to_owned();
         let path = format!("/{service}/{}", self.method.name());
         (
@@ -68,7 +68,7 @@ impl GatewayCall {
             Request::from_parts(self.metadata, Extensions::default(), message),
             path.parse()
                 .expect("service and method names form a valid URI path"),
-            DynamicCodec::of(&self.method),
+            DynamicMessageCodec::of(&self.method),
         )
     }
 }

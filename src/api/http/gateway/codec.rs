@@ -76,33 +76,33 @@ pub(super) type DecodedRequest = Result<DynamicMessage, Status>;
 /// Codec for tonic that encodes the requests and decodes the responses of one RPC. It works on `DynamicMessage` values,
 /// whose protobuf type is known only at run time.
 #[derive(Clone)]
-pub(super) struct DynamicCodec {
+pub(super) struct DynamicMessageCodec {
     response_type: MessageDescriptor,
 }
 
-impl DynamicCodec {
-    pub(super) fn of(method: &MethodDescriptor) -> DynamicCodec {
+impl DynamicMessageCodec {
+    pub(super) fn of(method: &MethodDescriptor) -> DynamicMessageCodec {
         let response_type = method.output();
-        DynamicCodec { response_type }
+        DynamicMessageCodec { response_type }
     }
 }
 
-impl Codec for DynamicCodec {
+impl Codec for DynamicMessageCodec {
     type Encode = DecodedRequest;
     type Decode = DynamicMessage;
-    type Encoder = DynamicCodec;
-    type Decoder = DynamicCodec;
+    type Encoder = DynamicMessageCodec;
+    type Decoder = DynamicMessageCodec;
 
-    fn encoder(&mut self) -> DynamicCodec {
+    fn encoder(&mut self) -> DynamicMessageCodec {
         self.clone()
     }
 
-    fn decoder(&mut self) -> DynamicCodec {
+    fn decoder(&mut self) -> DynamicMessageCodec {
         self.clone()
     }
 }
 
-impl Encoder for DynamicCodec {
+impl Encoder for DynamicMessageCodec {
     type Item = DecodedRequest;
     type Error = Status;
 
@@ -112,7 +112,7 @@ impl Encoder for DynamicCodec {
     }
 }
 
-impl Decoder for DynamicCodec {
+impl Decoder for DynamicMessageCodec {
     type Item = DynamicMessage;
     type Error = Status;
 

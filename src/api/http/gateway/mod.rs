@@ -22,7 +22,7 @@ use axum::Router;
 use axum::extract::{Path, Request, State};
 use axum::response::Response;
 use axum::routing::any;
-use call::GatewayCall;
+use call::JsonGatewayCall;
 use dispatch::dispatch_call;
 use http::{Method, StatusCode};
 use std::sync::Arc;
@@ -64,12 +64,12 @@ async fn handle_request(
     let bytes_max = body::bytes_max(api.request_bytes_max());
     if is_socket {
         let headers = websocket::with_token(request.headers().clone());
-        let call = GatewayCall::new(method, services, &headers, bytes_max);
+        let call = JsonGatewayCall::new(method, services, &headers, bytes_max);
         return websocket::upgrade_connection(call, request);
     }
     let (head, body) = request.into_parts();
     dispatch_call(
-        GatewayCall::new(method, services, &head.headers, bytes_max),
+        JsonGatewayCall::new(method, services, &head.headers, bytes_max),
         body,
     )
     .await

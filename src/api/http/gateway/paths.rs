@@ -82,7 +82,7 @@ mod tests {
     use std::collections::BTreeSet;
 
     #[test]
-    fn gateway_paths_cover_every_rpc_except_range_stream() {
+    fn json_gateway_has_a_path_for_every_rpc_except_range_stream() {
         for (path, ..) in PATHS {
             assert!(find(path).is_some(), "{path}");
         }

@@ -10,20 +10,20 @@ use prost_reflect::{DynamicMessage, MessageDescriptor};
 use tonic::Status;
 
 /// Incremental reader of the JSON requests in a streaming HTTP body.
-pub(super) struct RequestReader {
+pub(super) struct JsonRequestStreamReader {
     descriptor: MessageDescriptor,
     body: BodyDataStream,
     splitter: JsonObjectSplitter,
     bytes_max: usize,
 }
 
-impl RequestReader {
+impl JsonRequestStreamReader {
     pub(super) fn new(
         descriptor: MessageDescriptor,
         body: Body,
         bytes_max: usize,
-    ) -> RequestReader {
-        RequestReader {
+    ) -> JsonRequestStreamReader {
+        JsonRequestStreamReader {
             descriptor,
             body: body.into_data_stream(),
             splitter: JsonObjectSplitter::default(),

@@ -1,10 +1,10 @@
 //! Gateway calls to server-streaming RPCs. Each response is sent immediately as one line of JSON.
 
 use super::body;
-use super::call::GatewayCall;
+use super::call::JsonGatewayCall;
 use super::codec::{DecodedRequest, from_json, to_json};
 use super::error::{stream_error_json, stream_error_response};
-use super::requests::RequestReader;
+use super::requests::JsonRequestStreamReader;
 use axum::body::Body;
 use axum::response::{IntoResponse as _, Response};
 use futures_util::stream::{self, Stream, StreamExt as _};
@@ -17,7 +17,7 @@ use tonic::{Status, Streaming};
 
 /// Starts a streaming call and returns its HTTP response. It waits for the first message, so that an early error can
 /// set the HTTP status.
-pub(super) async fn respond(call: GatewayCall, body: Body) -> Response {
+pub(super) async fn respond(call: JsonGatewayCall, body: Body) -> Response {
     let mut responses = match start_stream(call, body).await {
         Ok(responses) => responses,
         Err(status) => return stream_error_response(&status),
@@ -41,12 +41,12 @@ pub(super) async fn respond(call: GatewayCall, body: Body) -> Response {
     (content_type, Body::from_stream(lines)).into_response()
 }
 
-async fn start_stream(call: GatewayCall, body: Body) -> Result<JsonLineStream, Status> {
+async fn start_stream(call: JsonGatewayCall, body: Body) -> Result<JsonLineStream, Status> {
     let descriptor = call.method.input();
     let (error_sender, request_error) = oneshot::channel();
     let requests: Pin<Box<dyn Stream<Item = DecodedRequest> + Send>> =
         if call.method.is_client_streaming() {
-            let requests = RequestReader::new(descriptor, body, call.body_bytes_max);
+            let requests = JsonRequestStreamReader::new(descriptor, body, call.body_bytes_max);
             Box::pin(stream::unfold(Some((requests, error_sender)), next_request))
         } else {
             let body = body::read_all(body, call.body_bytes_max).await?;
@@ -63,7 +63,7 @@ async fn start_stream(call: GatewayCall, body: Body) -> Result<JsonLineStream, S
 
 /// State that is kept between two reads from a stream of JSON requests. It holds the reader, and a channel on which a
 /// read error is reported. It becomes `None` after an error.
-type RequestStreamState = Option<(RequestReader, oneshot::Sender<Status>)>;
+type RequestStreamState = Option<(JsonRequestStreamReader, oneshot::Sender<Status>)>;
 
 /// Returns the next request of the stream. If a request cannot be read, the call is aborted once the responses to
 /// earlier requests have been sent.

@@ -1,7 +1,7 @@
 //! Gateway calls to unary RPCs.
 
 use super::body;
-use super::call::GatewayCall;
+use super::call::JsonGatewayCall;
 use super::codec::{from_json, to_json};
 use super::error::error_response;
 use axum::body::Body;
@@ -10,14 +10,14 @@ use http::header::CONTENT_TYPE;
 use tonic::Status;
 
 /// Executes a unary call and returns its result or error as a JSON response.
-pub(super) async fn respond(call: GatewayCall, body: Body) -> Response {
+pub(super) async fn respond(call: JsonGatewayCall, body: Body) -> Response {
     match execute(call, body).await {
         Ok(text) => ([(CONTENT_TYPE, "application/json")], text).into_response(),
         Err(status) => error_response(&status),
     }
 }
 
-async fn execute(call: GatewayCall, body: Body) -> Result<Vec<u8>, Status> {
+async fn execute(call: JsonGatewayCall, body: Body) -> Result<Vec<u8>, Status> {
     let body = body::read_all(body, call.body_bytes_max).await?;
     let message = from_json(call.method.input(), &body)?;
     drop(body);

@@ -1,7 +1,7 @@
 //! The JSON gateway over WebSockets, which browsers use for streaming calls. Each WebSocket message holds one request
 //! or one response. A web page cannot set headers on a WebSocket, so it passes its auth token as a subprotocol name.
 
-use super::call::GatewayCall;
+use super::call::JsonGatewayCall;
 use super::dispatch::dispatch_call;
 use axum::body::Body;
 use axum::extract::Request;
@@ -51,7 +51,7 @@ pub(super) fn is_upgrade_request(headers: &HeaderMap) -> bool {
 }
 
 /// Accepts the WebSocket upgrade and spawns a task that runs the call over the socket.
-pub(super) fn upgrade_connection(call: GatewayCall, mut request: Request) -> Response {
+pub(super) fn upgrade_connection(call: JsonGatewayCall, mut request: Request) -> Response {
     let upgrade = hyper::upgrade::on(&mut request);
     let headers = request.headers();
     let accepted = accept_key(headers.get(SEC_WEBSOCKET_KEY));
@@ -102,7 +102,7 @@ fn protocols(headers: &HeaderMap) -> impl Iterator<Item = &str> {
 
 type ServerWebSocket = WebSocketStream<TokioIo<Upgraded>>;
 
-async fn serve_socket(call: GatewayCall, connection: Upgraded) {
+async fn serve_socket(call: JsonGatewayCall, connection: Upgraded) {
     let bytes_max = Some(call.body_bytes_max);
     let limits = WebSocketConfig::default()
         .max_message_size(bytes_max)
@@ -123,7 +123,7 @@ async fn serve_socket(call: GatewayCall, connection: Upgraded) {
 
 /// Executes the call and sends each response as one WebSocket text message.
 async fn send_responses(
-    call: GatewayCall,
+    call: JsonGatewayCall,
     body: Body,
     mut responses: SplitSink<ServerWebSocket, Message>,
 ) {

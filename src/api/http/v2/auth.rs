@@ -1,6 +1,6 @@
 //! `/v2/auth/enable`: queries, enables and disables v2 auth.
 
-use super::request::{V2Handler, not_allowed};
+use super::request::{V2HandlerState, not_allowed};
 use crate::api::http::response::json;
 use crate::state::v2::AuthChange;
 use axum::extract::{Request, State};
@@ -8,7 +8,7 @@ use axum::response::{IntoResponse as _, Response};
 use http::{Method, StatusCode, header};
 use serde_json::json as object;
 
-pub(super) async fn handle(State(v2): State<V2Handler>, request: Request) -> Response {
+pub(super) async fn handle(State(v2): State<V2HandlerState>, request: Request) -> Response {
     let (head, _) = request.into_parts();
     let change = match head.method {
         // Any client may query whether auth is enabled.

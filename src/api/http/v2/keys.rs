@@ -6,8 +6,8 @@ use super::error::{
 };
 use super::form::{FormParams, invalid_value, parse_unsigned};
 use super::json::{action_name, event, get_result, json_line_response};
-use super::request::{V2Handler, decoded_path_suffix, not_allowed};
-use crate::api::service::v2::V2ResponseIndexes;
+use super::request::{V2HandlerState, decoded_path_suffix, not_allowed};
+use crate::api::service::v2::V2ResponseHeaderValues;
 use crate::api::service::v2::watch::V2Watch;
 use crate::state::v2::{
     KeyWrite, V2EventAction, V2KeyScope, V2WriteConditions, V2WriteMethod as Write,
@@ -21,7 +21,7 @@ use http::{HeaderValue, Method, StatusCode};
 use serde_json::json;
 use std::convert::Infallible;
 
-pub(super) async fn handle(State(v2): State<V2Handler>, request: Request) -> Response {
+pub(super) async fn handle(State(v2): State<V2HandlerState>, request: Request) -> Response {
     let (head, body) = request.into_parts();
     let write = match head.method {
         Method::GET | Method::HEAD => None,
@@ -117,7 +117,7 @@ impl V2KeysParams {
     }
 }
 
-impl V2Handler {
+impl V2HandlerState {
     async fn write(
         &self,
         head: &Parts,
@@ -189,7 +189,7 @@ impl V2Handler {
     /// for a streaming watch, one line per change.
     fn watch_response(
         &self,
-        (watch, indexes): (V2Watch, V2ResponseIndexes),
+        (watch, indexes): (V2Watch, V2ResponseHeaderValues),
         is_streaming: bool,
     ) -> Response {
         let api = std::sync::Arc::clone(&self.api);
@@ -217,7 +217,7 @@ fn optional_bool_unquoted(form: &FormParams, name: &str) -> Result<Option<bool>,
     form.optional_bool(name).map_err(invalid)
 }
 
-fn with_index_headers(mut response: Response, indexes: V2ResponseIndexes) -> Response {
+fn with_index_headers(mut response: Response, indexes: V2ResponseHeaderValues) -> Response {
     let headers = response.headers_mut();
     for (name, number) in [
         ("x-etcd-index", indexes.index),

@@ -2,7 +2,7 @@
 //! membership is changed through the v3 API.
 
 use super::error::error_message;
-use super::request::{V2Handler, is_get, not_allowed};
+use super::request::{V2HandlerState, is_get, not_allowed};
 use crate::api::http::response::{json, plain};
 use crate::api::service::v2::statistics::V2FollowerStats;
 use crate::state::MemberRecord;
@@ -11,7 +11,7 @@ use axum::response::Response;
 use http::StatusCode;
 use serde_json::{Map, Value, json as object};
 
-pub(super) async fn machines(State(v2): State<V2Handler>, request: Request) -> Response {
+pub(super) async fn machines(State(v2): State<V2HandlerState>, request: Request) -> Response {
     let (head, _) = request.into_parts();
     if !is_get(&head) && head.method != http::Method::HEAD {
         return not_allowed("GET,HEAD");
@@ -24,7 +24,7 @@ pub(super) async fn machines(State(v2): State<V2Handler>, request: Request) -> R
     v2.with_cluster_id(plain(StatusCode::OK, urls.join(", ")))
 }
 
-pub(super) async fn members(State(v2): State<V2Handler>, request: Request) -> Response {
+pub(super) async fn members(State(v2): State<V2HandlerState>, request: Request) -> Response {
     if !is_get(&request.into_parts().0) {
         return not_allowed("GET");
     }
@@ -33,7 +33,7 @@ pub(super) async fn members(State(v2): State<V2Handler>, request: Request) -> Re
     v2.with_cluster_id(json(StatusCode::OK, &object!({ "members": members })))
 }
 
-pub(super) async fn leader(State(v2): State<V2Handler>, request: Request) -> Response {
+pub(super) async fn leader(State(v2): State<V2HandlerState>, request: Request) -> Response {
     if !is_get(&request.into_parts().0) {
         return not_allowed("GET");
     }
@@ -46,7 +46,10 @@ pub(super) async fn leader(State(v2): State<V2Handler>, request: Request) -> Res
     })
 }
 
-pub(super) async fn unknown_member_path(State(v2): State<V2Handler>, request: Request) -> Response {
+pub(super) async fn unknown_member_path(
+    State(v2): State<V2HandlerState>,
+    request: Request,
+) -> Response {
     if !is_get(&request.into_parts().0) {
         return not_allowed("GET");
     }
@@ -62,7 +65,10 @@ fn member(id: u64, member: &MemberRecord) -> Value {
     })
 }
 
-pub(super) async fn self_statistics(State(v2): State<V2Handler>, request: Request) -> Response {
+pub(super) async fn self_statistics(
+    State(v2): State<V2HandlerState>,
+    request: Request,
+) -> Response {
     if !is_get(&request.into_parts().0) {
         return not_allowed("GET");
     }
@@ -92,7 +98,10 @@ pub(super) async fn self_statistics(State(v2): State<V2Handler>, request: Reques
     v2.with_cluster_id(json(StatusCode::OK, &statistics))
 }
 
-pub(super) async fn leader_statistics(State(v2): State<V2Handler>, request: Request) -> Response {
+pub(super) async fn leader_statistics(
+    State(v2): State<V2HandlerState>,
+    request: Request,
+) -> Response {
     if !is_get(&request.into_parts().0) {
         return not_allowed("GET");
     }
@@ -115,7 +124,10 @@ pub(super) async fn leader_statistics(State(v2): State<V2Handler>, request: Requ
     v2.with_cluster_id(json(StatusCode::OK, &statistics))
 }
 
-pub(super) async fn store_statistics(State(v2): State<V2Handler>, request: Request) -> Response {
+pub(super) async fn store_statistics(
+    State(v2): State<V2HandlerState>,
+    request: Request,
+) -> Response {
     if !is_get(&request.into_parts().0) {
         return not_allowed("GET");
     }

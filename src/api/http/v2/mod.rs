@@ -19,11 +19,11 @@ use axum::middleware::{Next, from_fn_with_state};
 use axum::response::Response;
 use axum::routing::any;
 use http::StatusCode;
-use request::V2Handler;
+use request::V2HandlerState;
 use std::sync::Arc;
 
 pub(super) fn routes(api: Arc<Api>, auth: V2Auth) -> Router {
-    let v2 = V2Handler { api, auth };
+    let v2 = V2HandlerState { api, auth };
     Router::new()
         .route("/v2/keys", any(keys::handle))
         .route("/v2/keys/", any(keys::handle))
@@ -49,7 +49,7 @@ pub(super) fn routes(api: Arc<Api>, auth: V2Auth) -> Router {
 
 /// Middleware that delays requests while the member is starting, until it has caught up with the cluster.
 async fn hold_until_caught_up(
-    State(v2): State<V2Handler>,
+    State(v2): State<V2HandlerState>,
     request: Request,
     next: Next,
 ) -> Response {

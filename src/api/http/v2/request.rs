@@ -17,14 +17,14 @@ use std::sync::Arc;
 
 /// State shared by all handlers of the v2 API.
 #[derive(Clone)]
-pub(super) struct V2Handler {
+pub(super) struct V2HandlerState {
     pub(super) api: Arc<Api>,
     /// Selects where the permission for a v2 request is checked. The check happens either when the request's log entry
     /// is applied, or earlier, on the member that receives the request.
     pub(super) auth: V2Auth,
 }
 
-impl V2Handler {
+impl V2HandlerState {
     /// Builds the context of a v2 request (credentials, request id and deadline) from its headers.
     pub(super) fn request_context(&self, head: &Parts) -> V2RequestContext {
         let id = head.headers.get("x-request-id");
@@ -46,7 +46,7 @@ impl V2Handler {
     }
 }
 
-impl V2Handler {
+impl V2HandlerState {
     /// Builds the error response for a request about v2 users or roles. A 401 response omits the `x-etcd-cluster-id`
     /// header.
     pub(super) fn auth_failure_response(&self, error: &V2Error) -> Response {

@@ -3,7 +3,7 @@
 use super::auth::empty_response;
 use super::error::error_message;
 use super::json;
-use super::request::{V2Handler, decoded_path_suffix, is_get, not_allowed};
+use super::request::{V2HandlerState, decoded_path_suffix, is_get, not_allowed};
 use crate::api::http::gateway::body;
 use crate::api::http::response;
 use crate::api::service::v2::{V2Error, V2RequestContext};
@@ -19,7 +19,7 @@ const USERS: &str = "/v2/auth/users";
 const ROLES: &str = "/v2/auth/roles";
 
 /// Error of a request about v2 users or roles.
-enum V2AuthRequestError {
+enum V2UserOrRoleRequestError {
     /// The URL path is not a valid user or role name.
     InvalidPath,
     /// The request body is invalid, for the given reason.
@@ -28,13 +28,13 @@ enum V2AuthRequestError {
     Service(V2Error),
 }
 
-impl<E: Into<V2Error>> From<E> for V2AuthRequestError {
-    fn from(error: E) -> V2AuthRequestError {
-        V2AuthRequestError::Service(error.into())
+impl<E: Into<V2Error>> From<E> for V2UserOrRoleRequestError {
+    fn from(error: E) -> V2UserOrRoleRequestError {
+        V2UserOrRoleRequestError::Service(error.into())
     }
 }
 
-pub(super) async fn handle(State(v2): State<V2Handler>, request: Request) -> Response {
+pub(super) async fn handle(State(v2): State<V2HandlerState>, request: Request) -> Response {
     let (head, body) = request.into_parts();
     let is_users = head.uri.path().starts_with(USERS);
     let prefix = if is_users { USERS } else { ROLES };
@@ -63,22 +63,25 @@ pub(super) async fn handle(State(v2): State<V2Handler>, request: Request) -> Res
             }
             _ => return not_allowed("GET,PUT,DELETE"),
         },
-        Some(_) | None => Err(V2AuthRequestError::InvalidPath),
+        Some(_) | None => Err(V2UserOrRoleRequestError::InvalidPath),
     };
     match result {
         Ok(response) => v2.with_cluster_id(response),
-        Err(V2AuthRequestError::Service(error)) => v2.auth_failure_response(&error),
-        Err(V2AuthRequestError::InvalidPath) => {
+        Err(V2UserOrRoleRequestError::Service(error)) => v2.auth_failure_response(&error),
+        Err(V2UserOrRoleRequestError::InvalidPath) => {
             error_message(StatusCode::BAD_REQUEST, "Invalid path")
         }
-        Err(V2AuthRequestError::InvalidBody(text)) => {
+        Err(V2UserOrRoleRequestError::InvalidBody(text)) => {
             v2.with_cluster_id(error_message(StatusCode::BAD_REQUEST, text))
         }
     }
 }
 
-impl V2Handler {
-    async fn users(&self, context: &V2RequestContext) -> Result<Response, V2AuthRequestError> {
+impl V2HandlerState {
+    async fn users(
+        &self,
+        context: &V2RequestContext,
+    ) -> Result<Response, V2UserOrRoleRequestError> {
         let users = self
             .api
             .v2_read_auth_state(context, |v2, caller| v2.users(caller))
@@ -93,7 +96,10 @@ impl V2Handler {
         ))
     }
 
-    async fn roles(&self, context: &V2RequestContext) -> Result<Response, V2AuthRequestError> {
+    async fn roles(
+        &self,
+        context: &V2RequestContext,
+    ) -> Result<Response, V2UserOrRoleRequestError> {
         let roles = self
             .api
             .v2_read_auth_state(context, |v2, caller| v2.roles(caller))
@@ -110,7 +116,7 @@ impl V2Handler {
         &self,
         context: &V2RequestContext,
         name: UserName,
-    ) -> Result<Response, V2AuthRequestError> {
+    ) -> Result<Response, V2UserOrRoleRequestError> {
         let read_result = self
             .api
             .v2_read_auth_state(context, |v2, caller| v2.user_named(caller, &name));
@@ -122,7 +128,7 @@ impl V2Handler {
         &self,
         context: &V2RequestContext,
         name: RoleName,
-    ) -> Result<Response, V2AuthRequestError> {
+    ) -> Result<Response, V2UserOrRoleRequestError> {
         let read_result = self
             .api
             .v2_read_auth_state(context, |v2, caller| v2.role(caller, &name));
@@ -135,7 +141,7 @@ impl V2Handler {
         context: &V2RequestContext,
         name: &str,
         body: Body,
-    ) -> Result<Response, V2AuthRequestError> {
+    ) -> Result<Response, V2UserOrRoleRequestError> {
         let (change, password) = match parse_user_change(&self.read_json_body(body).await, name) {
             Ok(read) => read,
             Err(text) => return self.reject_invalid_body(context, text).await,
@@ -153,7 +159,7 @@ impl V2Handler {
         context: &V2RequestContext,
         name: &str,
         body: Body,
-    ) -> Result<Response, V2AuthRequestError> {
+    ) -> Result<Response, V2UserOrRoleRequestError> {
         match parse_role_change(&self.read_json_body(body).await, name) {
             Ok(change) => self.change(context, AuthChange::PutRole(change)).await,
             Err(text) => self.reject_invalid_body(context, text).await,
@@ -164,7 +170,7 @@ impl V2Handler {
         &self,
         context: &V2RequestContext,
         change: AuthChange,
-    ) -> Result<Response, V2AuthRequestError> {
+    ) -> Result<Response, V2UserOrRoleRequestError> {
         let (is_new, encoded) = match self.api.v2_change_auth(context, change).await? {
             AuthChangeResponse::Done => return Ok(empty_response()),
             AuthChangeResponse::User(name, roles, is_new) => {
@@ -188,11 +194,11 @@ impl V2Handler {
         &self,
         context: &V2RequestContext,
         text: &'static str,
-    ) -> Result<Response, V2AuthRequestError> {
+    ) -> Result<Response, V2UserOrRoleRequestError> {
         self.api
             .v2_read_auth_state(context, |v2, caller| v2.check_admin(caller))
             .await?;
-        Err(V2AuthRequestError::InvalidBody(text))
+        Err(V2UserOrRoleRequestError::InvalidBody(text))
     }
 
     /// Reads the first JSON value of a body. Returns `None` if the body has no valid value or is too large.

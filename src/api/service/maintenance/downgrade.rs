@@ -45,7 +45,7 @@ mod tests {
     use super::is_version;
 
     #[test]
-    fn downgrade_target_must_be_major_minor_or_semver() {
+    fn downgrade_target_version_needs_two_or_three_numeric_parts() {
         for good in ["3.5", "3.5.0", "3.5.0-rc.1", "3.5.0+debian.1"] {
             assert!(is_version(good), "{good}");
         }

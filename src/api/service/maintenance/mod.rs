@@ -25,10 +25,10 @@ const CHUNK_BYTES: usize = 64 << 10;
 
 /// Number of election timeouts for which a backup request waits for a quorum. The limit applies only while auth is
 /// disabled. If no quorum responds in that time, the member makes the backup from its local state.
-const QUORUM_WAIT_ELECTIONS: u32 = 3;
+const BACKUP_QUORUM_WAIT_ELECTION_TIMEOUTS: u32 = 3;
 
 /// A backup that is being streamed to a client in chunks.
-pub(in crate::api) struct BackupChunks {
+pub(in crate::api) struct BackupChunkStream {
     header: pb::ResponseHeader,
     /// Reader that produces the bytes of the backup. It is `None` once a read has failed or the whole backup has been
     /// read.
@@ -43,7 +43,7 @@ pub(in crate::api) struct BackupChunks {
     _permit: OwnedSemaphorePermit,
 }
 
-impl BackupChunks {
+impl BackupChunkStream {
     /// Returns the next chunk of the backup, or `None` at the end.
     pub(in crate::api) async fn next(&mut self) -> Result<Option<pb::SnapshotResponse>, ApiError> {
         if self.buffer.is_empty() {
@@ -168,7 +168,7 @@ impl Api {
         &self,
         call: &CallContext,
         pb::SnapshotRequest {}: pb::SnapshotRequest,
-    ) -> Result<BackupChunks, ApiError> {
+    ) -> Result<BackupChunkStream, ApiError> {
         loop {
             if let Some(chunks) = self.try_snapshot(call).await? {
                 return Ok(chunks);
@@ -181,7 +181,10 @@ impl Api {
     /// While auth is disabled, the permission for a backup may be checked against stale local state. If auth turns out
     /// to have been enabled since that check, the method returns `None`. It must then be called again, and the next
     /// attempt checks the permission with a quorum read.
-    async fn try_snapshot(&self, call: &CallContext) -> Result<Option<BackupChunks>, ApiError> {
+    async fn try_snapshot(
+        &self,
+        call: &CallContext,
+    ) -> Result<Option<BackupChunkStream>, ApiError> {
         let view = self.view_for_backup(call).await?;
         let ResolvedCaller { caller, view } = self.resolve(call, view).await?;
         self.report_served(call, &view);
@@ -197,7 +200,7 @@ impl Api {
         // administrator may see.
         self.report_served_at(call, state.meta().applied_index);
         state.check_requirement(const { AuthRequirement::of("Snapshot") }, &caller)?;
-        Ok(Some(BackupChunks {
+        Ok(Some(BackupChunkStream {
             header: self.header(state.meta().kv_revision, view.term),
             unread_bytes: backup.left(),
             backup: Some(backup),
@@ -223,7 +226,7 @@ impl Api {
         if self.node.status().leader == 0 {
             return Ok(local);
         }
-        let quorum_timeout = self.node.config().election * QUORUM_WAIT_ELECTIONS;
+        let quorum_timeout = self.node.config().election * BACKUP_QUORUM_WAIT_ELECTION_TIMEOUTS;
         let quorum_deadline = call.deadline().min(Instant::now() + quorum_timeout);
         match self.node.barrier(quorum_deadline).await {
             Err(NodeError::NoLeader | NodeError::Timeout) => {

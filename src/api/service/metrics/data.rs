@@ -1,10 +1,10 @@
 //! Metrics for the disk, keys, leases and watches.
 
 use super::Api;
-use crate::metrics::MetricsPage;
+use crate::metrics::MetricsResponse;
 
 impl Api {
-    pub(super) fn add_disk_metrics(&self, page: &mut MetricsPage) {
+    pub(super) fn add_disk_metrics(&self, page: &mut MetricsResponse) {
         let (status, metrics) = (self.node.status(), self.node.metrics());
         page.histograms(
             "etcd_disk_wal_fsync_duration_seconds",
@@ -44,7 +44,7 @@ impl Api {
         );
     }
 
-    pub(super) fn add_key_metrics(&self, page: &mut MetricsPage) {
+    pub(super) fn add_key_metrics(&self, page: &mut MetricsResponse) {
         let (view, entries) = (self.node.view(), &self.node.metrics().entries);
         for (operation, help, count) in [
             ("put", "Keys that were written.", &entries.puts),
@@ -93,7 +93,7 @@ impl Api {
         );
     }
 
-    pub(super) fn add_watch_and_lease_metrics(&self, page: &mut MetricsPage) {
+    pub(super) fn add_watch_and_lease_metrics(&self, page: &mut MetricsResponse) {
         let (metrics, watch_counts) = (self.node.metrics(), self.node.watches().stats());
         page.gauge(
             "etcd_debugging_mvcc_watch_stream_total",

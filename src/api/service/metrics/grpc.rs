@@ -2,10 +2,10 @@
 //! startup, even with a count of 0, so that a rate query also sees the first failure.
 
 use super::Api;
-use crate::metrics::{CODES, METHODS, MetricsPage, labels};
+use crate::metrics::{CODES, METHODS, MetricsResponse, labels};
 
 impl Api {
-    pub(super) fn add_grpc_metrics(&self, page: &mut MetricsPage) {
+    pub(super) fn add_grpc_metrics(&self, page: &mut MetricsResponse) {
         let started = METHODS.into_iter().zip(self.calls.started());
         page.counters(
             "grpc_server_started_total",

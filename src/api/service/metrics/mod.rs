@@ -9,13 +9,13 @@ mod process;
 mod server;
 
 use super::Api;
-use crate::metrics::MetricsPage;
+use crate::metrics::MetricsResponse;
 
 impl Api {
     /// Renders all metrics in the Prometheus text format. The method never waits for other members, so it also works
     /// while the cluster has no leader.
     pub(in crate::api) fn metrics(&self) -> String {
-        let mut page = MetricsPage::default();
+        let mut page = MetricsResponse::default();
         self.add_server_metrics(&mut page);
         self.add_health_metrics(&mut page);
         self.add_disk_metrics(&mut page);

@@ -1,10 +1,10 @@
 //! Metrics for network traffic with clients and peers.
 
 use super::Api;
-use crate::metrics::{Counter, MetricsPage, PeerMetrics, labels};
+use crate::metrics::{Counter, MetricsResponse, PeerMetrics, labels};
 
 impl Api {
-    pub(super) fn add_network_metrics(&self, page: &mut MetricsPage) {
+    pub(super) fn add_network_metrics(&self, page: &mut MetricsResponse) {
         page.counter(
             "etcd_network_client_grpc_received_bytes_total",
             "Bytes received from clients on the gRPC port.",

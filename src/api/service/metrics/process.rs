@@ -1,9 +1,9 @@
 //! Metrics for the resource usage of the process, with the standard names of Prometheus client libraries.
 
-use crate::metrics::MetricsPage;
+use crate::metrics::MetricsResponse;
 use crate::platform::ProcessUsage;
 
-pub(super) fn add_process_metrics(page: &mut MetricsPage) {
+pub(super) fn add_process_metrics(page: &mut MetricsResponse) {
     let Some(process) = ProcessUsage::now() else {
         return;
     };

@@ -2,10 +2,10 @@
 
 use super::Api;
 use crate::api::service::health::HealthProbe;
-use crate::metrics::{MetricsPage, labels};
+use crate::metrics::{MetricsResponse, labels};
 
 impl Api {
-    pub(super) fn add_server_metrics(&self, page: &mut MetricsPage) {
+    pub(super) fn add_server_metrics(&self, page: &mut MetricsResponse) {
         let (status, metrics) = (self.node.status(), self.node.metrics());
         let id = self.node.member_id();
         let has_leader = f64::from(status.leader != 0);
@@ -72,7 +72,7 @@ impl Api {
         self.add_version_metrics(page);
     }
 
-    fn add_version_metrics(&self, page: &mut MetricsPage) {
+    fn add_version_metrics(&self, page: &mut MetricsResponse) {
         let id = format!("{:x}", self.node.member_id());
         page.gauges(
             "etcd_server_id",
@@ -95,7 +95,7 @@ impl Api {
         );
     }
 
-    pub(super) fn add_health_metrics(&self, page: &mut MetricsPage) {
+    pub(super) fn add_health_metrics(&self, page: &mut MetricsResponse) {
         let checks = &self.health_checks;
         page.counter(
             "etcd_server_health_success",

@@ -4,7 +4,7 @@
 use super::super::Api;
 use super::super::call::CallContext;
 use super::super::error::{ApiError, LockOrElectionError};
-use super::entry::{QueueEntry, QueuePosition, queue_range};
+use super::entry::{LockQueueEntry, LockQueuePosition, queue_range};
 use crate::node::NodeError;
 use crate::pb::etcdserverpb::{LeaseGrantRequest, ResponseHeader};
 use crate::planted::{Bug, planted};
@@ -27,7 +27,7 @@ const IMPLICIT_LEASE_TTL: i64 = 60;
 const IMPLICIT_LEASE_RENEW_INTERVAL: Duration = Duration::from_secs(20);
 
 /// A request to acquire a lock or to campaign in an election.
-pub(super) struct AcquireRequest {
+pub(super) struct LockOrCampaignRequest {
     /// Name of the lock or election.
     pub(super) name: Bytes,
     /// Value to store under the key that represents the client in the queue of the lock or election.
@@ -51,7 +51,7 @@ pub(super) struct AcquiredLock {
 ///
 /// The reply holds the result of the wait, and a channel on which the handler confirms that it has received the result.
 /// If the client has disconnected in the meantime, that channel is dropped without a confirmation.
-struct AcquireReply {
+struct LockAcquisitionReply {
     result: Result<AcquiredLock, ApiError>,
     receipt: oneshot::Sender<()>,
 }
@@ -59,21 +59,21 @@ struct AcquireReply {
 /// Sends `result`, the outcome of waiting for a lock, to the handler of the client's RPC. Returns true if the handler
 /// received the result, and false if the client has disconnected.
 async fn send_reply(
-    reply: oneshot::Sender<AcquireReply>,
+    reply: oneshot::Sender<LockAcquisitionReply>,
     result: Result<AcquiredLock, ApiError>,
 ) -> bool {
     let (receipt, confirmed) = oneshot::channel();
     // If the client has disconnected, the reply is dropped and the confirmation below fails.
-    let _ = reply.send(AcquireReply { result, receipt });
+    let _ = reply.send(LockAcquisitionReply { result, receipt });
     confirmed.await.is_ok()
 }
 
 /// Background task that waits for a lock, or for the leadership of an election, on behalf of one client call.
-struct AcquireTask {
+struct LockAcquisitionTask {
     api: Arc<Api>,
     call: CallContext,
     caller: Caller,
-    request: AcquireRequest,
+    request: LockOrCampaignRequest,
 }
 
 impl Api {
@@ -87,10 +87,10 @@ impl Api {
     pub(super) async fn acquire(
         self: &Arc<Self>,
         call: &CallContext,
-        request: AcquireRequest,
+        request: LockOrCampaignRequest,
     ) -> Result<AcquiredLock, ApiError> {
         let caller = self.resolve(call, self.node.view()).await?.caller;
-        let attempt = AcquireTask {
+        let attempt = LockAcquisitionTask {
             api: Arc::clone(self),
             call: call.clone(),
             caller,
@@ -99,7 +99,7 @@ impl Api {
         let (reply, reply_receiver) = oneshot::channel();
         tokio::spawn(attempt.run(reply));
         // The task always replies, unless the member stops.
-        let AcquireReply { result, receipt } =
+        let LockAcquisitionReply { result, receipt } =
             reply_receiver.await.map_err(|_| NodeError::Stopped)?;
         // The task waits for this confirmation to decide whether to keep the key.
         let _ = receipt.send(());
@@ -107,8 +107,8 @@ impl Api {
     }
 }
 
-impl AcquireTask {
-    async fn run(self, reply: oneshot::Sender<AcquireReply>) {
+impl LockAcquisitionTask {
+    async fn run(self, reply: oneshot::Sender<LockAcquisitionReply>) {
         let granted = match self.request.lease {
             0 => match self.grant().await {
                 Ok(lease) => Some(lease),
@@ -166,11 +166,11 @@ impl AcquireTask {
     /// from the queue.
     async fn wait_and_reply(
         &self,
-        entry: &QueueEntry,
+        entry: &LockQueueEntry,
         header: Option<ResponseHeader>,
         lease: i64,
         granted: Option<i64>,
-        mut reply: oneshot::Sender<AcquireReply>,
+        mut reply: oneshot::Sender<LockAcquisitionReply>,
     ) -> bool {
         let api = &self.api;
         let waited = match header {
@@ -195,7 +195,7 @@ impl AcquireTask {
 
     /// Waits until `entry` is first in the queue of clients that wait for the lock. Because the local state may be
     /// stale, the position is then confirmed with a linearizable read.
-    async fn wait_until_first(&self, entry: &QueueEntry) -> Result<ResponseHeader, ApiError> {
+    async fn wait_until_first(&self, entry: &LockQueueEntry) -> Result<ResponseHeader, ApiError> {
         let api = &self.api;
         loop {
             self.wait_until_first_locally(entry).await?;
@@ -206,11 +206,15 @@ impl AcquireTask {
                     view.state
                         .permit_waiting(&self.caller, &entry.queue_range, &entry.key)?;
                     return match entry.position(&view)? {
-                        QueuePosition::After(_) if !planted(Bug::LockForWhoeverWakes) => continue,
-                        QueuePosition::First | QueuePosition::After(_) => {
+                        LockQueuePosition::After(_) if !planted(Bug::LockForWhoeverWakes) => {
+                            continue;
+                        }
+                        LockQueuePosition::First | LockQueuePosition::After(_) => {
                             Ok(api.view_header(&view))
                         }
-                        QueuePosition::Deleted => Err(LockOrElectionError::SessionExpired.into()),
+                        LockQueuePosition::Deleted => {
+                            Err(LockOrElectionError::SessionExpired.into())
+                        }
                     };
                 }
                 Err(NodeError::Stopped) => return Err(NodeError::Stopped.into()),
@@ -221,7 +225,7 @@ impl AcquireTask {
 
     /// Waits until `entry` is first in the queue of clients that wait for the lock. Only this member's local state is
     /// consulted, so the result may be stale.
-    async fn wait_until_first_locally(&self, entry: &QueueEntry) -> Result<(), ApiError> {
+    async fn wait_until_first_locally(&self, entry: &LockQueueEntry) -> Result<(), ApiError> {
         loop {
             // Each iteration opens new watches before it reads the queue. It therefore misses no change and does not
             // need to read the events.
@@ -235,12 +239,12 @@ impl AcquireTask {
                 view.state
                     .permit_waiting(&self.caller, &entry.queue_range, &entry.key)?;
                 match entry.position(&view)? {
-                    QueuePosition::First => return Ok(()),
-                    QueuePosition::Deleted => {
+                    LockQueuePosition::First => return Ok(()),
+                    LockQueuePosition::Deleted => {
                         return Err(LockOrElectionError::SessionExpired.into());
                     }
-                    QueuePosition::After(key) if watched.as_ref() == Some(&key) => break,
-                    QueuePosition::After(key) => {
+                    LockQueuePosition::After(key) if watched.as_ref() == Some(&key) => break,
+                    LockQueuePosition::After(key) => {
                         watch(&key)?;
                         watched = Some(key);
                     }

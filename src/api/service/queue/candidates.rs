@@ -7,16 +7,16 @@ use std::collections::BTreeMap;
 /// The candidates of one election in etcd's Election service, indexed by their keys. The type also remembers which
 /// leader was last reported to the client that observes the election.
 #[derive(Default)]
-pub(super) struct ElectionCandidates {
+pub(super) struct ElectionServiceCandidates {
     keys: BTreeMap<Bytes, KeyValue>,
     /// Key and mod revision of the election leader that was most recently reported to the observing client.
     last_reported: Option<(Bytes, i64)>,
 }
 
-impl ElectionCandidates {
-    pub(super) fn new(found: Vec<KeyValue>) -> ElectionCandidates {
+impl ElectionServiceCandidates {
+    pub(super) fn new(found: Vec<KeyValue>) -> ElectionServiceCandidates {
         let keys = found.into_iter().map(|kv| (kv.key.clone(), kv));
-        ElectionCandidates {
+        ElectionServiceCandidates {
             keys: keys.collect(),
             last_reported: None,
         }
@@ -83,8 +83,8 @@ mod tests {
     }
 
     #[test]
-    fn election_observer_sees_every_leader_and_proclaimed_value() {
-        let mut candidates = ElectionCandidates::new(vec![kv("a", 7, 7), kv("b", 5, 6)]);
+    fn election_observe_stream_reports_every_new_leader_and_new_value() {
+        let mut candidates = ElectionServiceCandidates::new(vec![kv("a", 7, 7), kv("b", 5, 6)]);
         assert_eq!(candidates.take_leader_update(), Some(kv("b", 5, 6)));
         assert_eq!(candidates.take_leader_update(), None);
         let reported = candidates.apply_events(vec![

@@ -3,7 +3,7 @@
 use super::super::Api;
 use super::super::call::CallContext;
 use super::super::error::{ApiError, LockOrElectionError, RequestError};
-use super::acquire::AcquireRequest;
+use super::acquire::LockOrCampaignRequest;
 use super::entry::{created_at, queue_range};
 use crate::pb::etcdserverpb::{RangeRequest, ResponseHeader, range_request};
 use crate::pb::v3electionpb as pb;
@@ -19,7 +19,7 @@ impl Api {
         message: pb::CampaignRequest,
     ) -> Result<pb::CampaignResponse, ApiError> {
         let pb::CampaignRequest { name, lease, value } = message;
-        let request = AcquireRequest {
+        let request = LockOrCampaignRequest {
             name: name.clone(),
             value,
             lease,

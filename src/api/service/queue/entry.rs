@@ -16,7 +16,7 @@ use tokio::time::{Instant, sleep};
 
 /// One client's entry in the queue of clients that wait for a lock or for the leadership of an election. The entry is
 /// stored as one key.
-pub(super) struct QueueEntry {
+pub(super) struct LockQueueEntry {
     /// Range of keys that holds all entries of the queue that this entry belongs to.
     pub(super) queue_range: RawRange,
     pub(super) key: Bytes,
@@ -30,7 +30,7 @@ pub(super) struct QueueEntry {
 }
 
 /// Position of one client's entry in the queue of clients that wait for a lock or for the leadership of an election.
-pub(super) enum QueuePosition {
+pub(super) enum LockQueuePosition {
     /// The entry is first in the queue. Its client therefore holds the lock, or is the leader of the election.
     First,
     /// The entry is still waiting. The field is the key of the entry that is directly ahead of it in the queue.
@@ -65,13 +65,13 @@ pub(super) fn created_at(key: &Bytes, revision: i64) -> Compare {
     }
 }
 
-impl QueueEntry {
+impl LockQueueEntry {
     /// Returns the position of this entry in the queue of its lock or election. The method checks no permission,
     /// because a client that is allowed to wait in a queue is also allowed to read the queue.
     ///
     /// # Errors
     /// Returns an error if reading from the store fails.
-    pub(super) fn position(&self, view: &ReadView) -> Result<QueuePosition, ApiError> {
+    pub(super) fn position(&self, view: &ReadView) -> Result<LockQueuePosition, ApiError> {
         let read = |range| view.state.range(&Caller::INTERNAL, &range, &view.values);
         let own = Range {
             range: RawRange::single(&self.key),
@@ -80,7 +80,7 @@ impl QueueEntry {
         };
         let is_own = |kv: &KeyValue| kv.create_revision == self.create_revision;
         if !read(own)?.kvs.first().is_some_and(is_own) {
-            return Ok(QueuePosition::Deleted);
+            return Ok(LockQueuePosition::Deleted);
         }
         let before = Range {
             range: self.queue_range.clone(),
@@ -91,7 +91,9 @@ impl QueueEntry {
             ..Range::default()
         };
         let before = read(before)?.kvs.into_iter().next();
-        Ok(before.map_or(QueuePosition::First, |kv| QueuePosition::After(kv.key)))
+        Ok(before.map_or(LockQueuePosition::First, |kv| {
+            LockQueuePosition::After(kv.key)
+        }))
     }
 }
 
@@ -112,7 +114,7 @@ impl Api {
         queue: RawRange,
         lease: i64,
         value: Bytes,
-    ) -> Result<(QueueEntry, Option<ResponseHeader>), ApiError> {
+    ) -> Result<(LockQueueEntry, Option<ResponseHeader>), ApiError> {
         let key = entry_key(&queue, lease);
         let own = TxnOp::Range(Range {
             range: RawRange::single(&key),
@@ -147,7 +149,7 @@ impl Api {
         });
         let own = found.next().flatten();
         let is_first = found.flatten().any(|first| first.key == key);
-        let entry = QueueEntry {
+        let entry = LockQueueEntry {
             queue_range: queue,
             create_revision: own
                 .as_ref()
@@ -167,7 +169,7 @@ impl Api {
         &self,
         call: &CallContext,
         caller: &Caller,
-        entry: &QueueEntry,
+        entry: &LockQueueEntry,
     ) {
         let Some(written) = entry
             .written_revision
@@ -250,7 +252,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lock_queue_keys_have_same_format_as_in_etcd_client_libraries() {
+    fn lock_keys_use_the_same_format_as_etcd_client_libraries() {
         let queue = queue_range(b"a/lock");
         assert_eq!(
             (&*queue.key, &*queue.range_end),

@@ -3,7 +3,7 @@
 use super::super::Api;
 use super::super::call::CallContext;
 use super::super::error::ApiError;
-use super::acquire::AcquireRequest;
+use super::acquire::LockOrCampaignRequest;
 use crate::pb::etcdserverpb::DeleteRangeRequest;
 use crate::pb::v3lockpb as pb;
 use bytes::Bytes;
@@ -18,7 +18,7 @@ impl Api {
         let pb::LockRequest { name, lease } = message;
         let value = Bytes::new();
         let acquired = self
-            .acquire(call, AcquireRequest { name, value, lease })
+            .acquire(call, LockOrCampaignRequest { name, value, lease })
             .await?;
         Ok(pb::LockResponse {
             header: Some(acquired.header),

@@ -3,8 +3,8 @@
 use super::super::Api;
 use super::super::call::{CallContext, CallFailure};
 use super::super::error::ApiError;
-use super::super::watch::{CancelReason, WatchSession};
-use super::candidates::ElectionCandidates;
+use super::super::watch::{WatchCancelReason, WatchStreamHandler};
+use super::candidates::ElectionServiceCandidates;
 use super::entry::queue_range;
 use crate::pb::etcdserverpb::{
     RangeRequest, ResponseHeader, WatchCreateRequest, WatchRequest, WatchResponse, watch_request,
@@ -23,9 +23,9 @@ type CallFactory = Box<dyn Fn(&Api) -> CallContext + Send>;
 
 /// Server-side state of one `Observe` stream of etcd's Election service. It holds a watch on the keys of the election,
 /// and the leader updates that have not been sent to the client yet.
-pub(in crate::api) struct ElectionObserver {
-    watch: WatchSession<WatchRequestStream, CallFactory>,
-    candidates: ElectionCandidates,
+pub(in crate::api) struct ElectionServiceObserveStream {
+    watch: WatchStreamHandler<WatchRequestStream, CallFactory>,
+    candidates: ElectionServiceCandidates,
     /// Header of the most recent watch response.
     header: ResponseHeader,
     ready: VecDeque<KeyValue>,
@@ -41,7 +41,7 @@ impl Api {
         self: &Arc<Self>,
         call: &CallContext,
         message: pb::LeaderRequest,
-    ) -> Result<ElectionObserver, ApiError> {
+    ) -> Result<ElectionServiceObserveStream, ApiError> {
         let RawRange { key, range_end } = queue_range(&message.name);
         let all_candidates = RangeRequest {
             key: key.clone(),
@@ -63,9 +63,9 @@ impl Api {
             Box::pin(stream::iter([Some(create)]).chain(stream::pending()));
         let call = call.clone();
         let begin: CallFactory = Box::new(move |_| call.clone());
-        let mut candidates = ElectionCandidates::new(found.kvs);
-        Ok(ElectionObserver {
-            watch: WatchSession::new(Arc::clone(self), messages, begin),
+        let mut candidates = ElectionServiceCandidates::new(found.kvs);
+        Ok(ElectionServiceObserveStream {
+            watch: WatchStreamHandler::new(Arc::clone(self), messages, begin),
             ready: candidates.take_leader_update().into_iter().collect(),
             candidates,
             header,
@@ -73,7 +73,7 @@ impl Api {
     }
 }
 
-impl ElectionObserver {
+impl ElectionServiceObserveStream {
     /// Returns the next response for an `Observe` stream of etcd's Election service. A response is due when the
     /// election has a new leader, or when its current leader proclaims a new value.
     ///
@@ -94,7 +94,7 @@ impl ElectionObserver {
             let Some(response) = self.watch.next().await? else {
                 return Ok(None);
             };
-            if let Some(CancelReason::Error(failure)) = response.reason {
+            if let Some(WatchCancelReason::Error(failure)) = response.reason {
                 return Err(*failure);
             }
             let WatchResponse {

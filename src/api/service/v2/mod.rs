@@ -26,7 +26,9 @@ use crate::state::v2::{
 };
 use crate::state::{ApplyResponse, Caller, Command, MemberRecord, Op, PasswordHash};
 use crate::window::{self, DelayWindow};
-pub(in crate::api) use request::{V2Credentials, V2Error, V2RequestContext, V2ResponseIndexes};
+pub(in crate::api) use request::{
+    V2Credentials, V2Error, V2RequestContext, V2ResponseHeaderValues,
+};
 use std::sync::Arc;
 use tokio::time::Instant;
 
@@ -68,7 +70,7 @@ impl Api {
         &self,
         context: &V2RequestContext,
         write: KeyWrite,
-    ) -> Result<(V2KeyEvent, bool, V2ResponseIndexes), V2Error> {
+    ) -> Result<(V2KeyEvent, bool, V2ResponseHeaderValues), V2Error> {
         match self.v2_propose(context, V2Op::Write(write)).await? {
             (V2Response::Written(event, may_read_previous), indexes) => {
                 Ok((event, may_read_previous, indexes))
@@ -98,7 +100,7 @@ impl Api {
         context: &V2RequestContext,
         scope: &V2KeyScope,
         quorum: bool,
-    ) -> Result<(NodeListing, V2ResponseIndexes), V2Error> {
+    ) -> Result<(NodeListing, V2ResponseHeaderValues), V2Error> {
         let (caller, mut view) = self.v2_authorise_read(context, scope).await?;
         if context.auth == V2Auth::Receiver {
             view = match quorum {
@@ -110,7 +112,7 @@ impl Api {
         self.v2_report_served(context, &view);
         let tree = view.state.v2().read(&caller, scope);
         self.node.metrics().entries.v2.reads.count(tree.is_ok());
-        Ok((tree?, V2ResponseIndexes::of(&view)))
+        Ok((tree?, V2ResponseHeaderValues::of(&view)))
     }
 
     /// Reads users or roles of the v2 API, which only administrators may see. The method first identifies the client.
@@ -205,7 +207,7 @@ impl Api {
         &self,
         context: &V2RequestContext,
         op: V2Op,
-    ) -> Result<(V2Response, V2ResponseIndexes), V2Error> {
+    ) -> Result<(V2Response, V2ResponseHeaderValues), V2Error> {
         for _ in 0..ATTEMPTS_MAX {
             match self.v2_propose_once(context, op.clone()).await {
                 Err(V2Error::Refused(V2Rejection::Again)) => {}
@@ -219,7 +221,7 @@ impl Api {
         &self,
         context: &V2RequestContext,
         op: V2Op,
-    ) -> Result<(V2Response, V2ResponseIndexes), V2Error> {
+    ) -> Result<(V2Response, V2ResponseHeaderValues), V2Error> {
         // Without a password there is nothing to verify here, so the local view is enough.
         let view = match context.credentials {
             V2Credentials::Anonymous | V2Credentials::Certificate(_) => self.node.view(),
@@ -254,7 +256,7 @@ impl Api {
             V2Response::Written(event, _) => event.node.modified,
             V2Response::Changed(_) | V2Response::Done => 0,
         };
-        let indexes = V2ResponseIndexes {
+        let indexes = V2ResponseHeaderValues {
             index,
             raft_index: outcome.index,
             raft_term: outcome.term,

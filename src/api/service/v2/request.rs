@@ -53,7 +53,7 @@ impl<E: Into<ApiError>> From<E> for V2Error {
 
 /// The v2 index, raft index and raft term that a v2 response reports in its headers.
 #[derive(Clone, Copy, Debug)]
-pub(in crate::api) struct V2ResponseIndexes {
+pub(in crate::api) struct V2ResponseHeaderValues {
     /// Value of the v2 API's change counter at the latest change that the response reflects.
     pub(in crate::api) index: u64,
     /// Raft log index at which the request was served. For a write, this is the index of its log entry. For a read, it
@@ -63,9 +63,9 @@ pub(in crate::api) struct V2ResponseIndexes {
     pub(in crate::api) raft_term: u64,
 }
 
-impl V2ResponseIndexes {
-    pub(super) fn of(view: &ReadView) -> V2ResponseIndexes {
-        V2ResponseIndexes {
+impl V2ResponseHeaderValues {
+    pub(super) fn of(view: &ReadView) -> V2ResponseHeaderValues {
+        V2ResponseHeaderValues {
             index: view.state.v2().index(),
             raft_index: view.applied_index(),
             raft_term: view.term,

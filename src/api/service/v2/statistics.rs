@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 /// Statistics about this member, for `/v2/stats/self`.
-pub(in crate::api) struct V2SelfStats {
+pub(in crate::api) struct V2LocalMemberStats {
     /// Start time of the member, in RFC 3339 format.
     pub(in crate::api) started: String,
     /// Time at which this member learned of the current leader, in RFC 3339 format.
@@ -31,14 +31,14 @@ pub(in crate::api) struct V2FollowerStats {
 }
 
 impl Api {
-    pub(in crate::api) fn v2_self_stats(&self) -> V2SelfStats {
+    pub(in crate::api) fn v2_self_stats(&self) -> V2LocalMemberStats {
         let metrics = self.node.metrics();
         let since = metrics.leader_since.load(Ordering::Relaxed);
         let time = self.clock.unix_nanos().saturating_sub(since);
         let time = Duration::from_nanos(u64::try_from(time).unwrap_or_default());
         let peers = metrics.peers.all();
         let peers = || peers.iter().map(|(_, peer)| peer);
-        V2SelfStats {
+        V2LocalMemberStats {
             started: rfc3339(self.started),
             leader_since: rfc3339(since),
             leader_uptime: format_go_duration(time),

@@ -1,7 +1,7 @@
 //! Watches of the v2 API. A watch returns the next changes of a key or subtree from the event history that the state
 //! retains.
 
-use super::request::{V2Error, V2RequestContext, V2ResponseIndexes};
+use super::request::{V2Error, V2RequestContext, V2ResponseHeaderValues};
 use crate::api::service::Api;
 use crate::node::Node;
 use crate::platform::WatchedValue;
@@ -29,7 +29,7 @@ impl Api {
         context: &V2RequestContext,
         scope: V2KeyScope,
         index: Option<u64>,
-    ) -> Result<(V2Watch, V2ResponseIndexes), V2Error> {
+    ) -> Result<(V2Watch, V2ResponseHeaderValues), V2Error> {
         let (caller, view) = self.v2_authorise_read(context, &scope).await?;
         let view = match context.auth {
             V2Auth::Apply => view,
@@ -37,7 +37,7 @@ impl Api {
         };
         view.state.check_not_corrupt()?;
         self.v2_report_served(context, &view);
-        let indexes = V2ResponseIndexes::of(&view);
+        let indexes = V2ResponseHeaderValues::of(&view);
         let next = index.unwrap_or(indexes.index + 1);
         // Fail immediately if the requested index is no longer in the event history.
         view.state.v2().next_event(&caller, &scope, next)?;

@@ -3,7 +3,7 @@
 
 mod responses;
 
-pub(in crate::api) use responses::{CancelReason, WatchReply};
+pub(in crate::api) use responses::{WatchCancelReason, WatchResponseWithCancelReason};
 
 use super::Api;
 use super::call::{CallContext, CallFailure};
@@ -27,7 +27,7 @@ const NO_WATCH: i64 = -1;
 
 /// Serves one client's watch stream. It holds the server-side state of the stream, including all watches that are open
 /// on the stream.
-pub(in crate::api) struct WatchSession<M, B> {
+pub(in crate::api) struct WatchStreamHandler<M, B> {
     api: Arc<Api>,
     /// Stream of the client's requests. It yields the item `None` when the client half-closes the gRPC stream, that is,
     /// stops sending but keeps receiving. The stream ends only when the client disconnects.
@@ -46,7 +46,7 @@ pub(in crate::api) struct WatchSession<M, B> {
     /// Watches that are behind the current revision and must read past events from the store. Each item holds the id of
     /// a watch and the next revision to read for that watch.
     lagging: VecDeque<(i64, i64)>,
-    ready: VecDeque<WatchReply>,
+    ready: VecDeque<WatchResponseWithCancelReason>,
     /// Whether the client is still waiting for a progress notification that it requested. Such a notification covers
     /// all watches on the stream.
     progress_wanted: bool,
@@ -65,17 +65,21 @@ struct ActiveWatch {
     has_sent_events: bool,
     /// The server's decision to cancel this watch, or `None` while the watch may continue. The first value is the last
     /// revision whose events may still be sent to the client. The second value is the reason for the cancellation.
-    ended: Option<(i64, ApplyError)>,
+    pending_cancellation: Option<(i64, ApplyError)>,
 }
 
-impl<M, B> WatchSession<M, B>
+impl<M, B> WatchStreamHandler<M, B>
 where
     M: Stream<Item = Option<pb::WatchRequest>> + Unpin,
     B: Fn(&Api) -> CallContext,
 {
-    pub(in crate::api) fn new(api: Arc<Api>, requests: M, begin_call: B) -> WatchSession<M, B> {
+    pub(in crate::api) fn new(
+        api: Arc<Api>,
+        requests: M,
+        begin_call: B,
+    ) -> WatchStreamHandler<M, B> {
         let next_progress = Instant::now() + api.node.config().watch.progress;
-        WatchSession {
+        WatchStreamHandler {
             stream: api.node.watches().stream(),
             api,
             requests,
@@ -97,7 +101,9 @@ where
     /// # Errors
     /// Returns an error if reading from the store fails. Also returns an error if the member has installed a raft
     /// snapshot and has thereby skipped over changes to the auth state.
-    pub(in crate::api) async fn next(&mut self) -> Result<Option<WatchReply>, CallFailure> {
+    pub(in crate::api) async fn next(
+        &mut self,
+    ) -> Result<Option<WatchResponseWithCancelReason>, CallFailure> {
         let response = self.next_response().await;
         response.or_else(|error| {
             let call = (self.begin_call)(&self.api);
@@ -105,7 +111,7 @@ where
         })
     }
 
-    async fn next_response(&mut self) -> Result<Option<WatchReply>, ApiError> {
+    async fn next_response(&mut self) -> Result<Option<WatchResponseWithCancelReason>, ApiError> {
         loop {
             if self.stream.has_missed_auth_changes() {
                 return Err(ApiError::WatchInterrupted);
@@ -156,7 +162,7 @@ where
                 let opened = self.create(&call, create).await;
                 let response = match self.api.finish(&call, opened) {
                     Ok(response) => response,
-                    Err(failure) => self.reject_create(CancelReason::Error(Box::new(failure))),
+                    Err(failure) => self.reject_create(WatchCancelReason::Error(Box::new(failure))),
                 };
                 self.ready.push_back(response);
             }
@@ -180,10 +186,10 @@ where
         &mut self,
         call: &CallContext,
         message: pb::WatchCreateRequest,
-    ) -> Result<WatchReply, ApiError> {
+    ) -> Result<WatchResponseWithCancelReason, ApiError> {
         if message.start_revision < 0 {
             let text = "etcdserver: mvcc: required revision has been compacted";
-            return Ok(self.reject_create(CancelReason::Text(text)));
+            return Ok(self.reject_create(WatchCancelReason::Text(text)));
         }
         // Resolve the caller first. The permission is then checked on a view that is at least as recent.
         let resolved = self.api.resolve(call, self.api.node.view()).await?;
@@ -204,7 +210,7 @@ where
             Ok(id) => id,
             Err(text) => {
                 self.stream.close(number);
-                return Ok(self.reject_create(CancelReason::Text(text)));
+                return Ok(self.reject_create(WatchCancelReason::Text(text)));
             }
         };
         let watch = ActiveWatch {
@@ -214,7 +220,7 @@ where
             start_revision: start,
             progress_notify: message.progress_notify,
             has_sent_events: false,
-            ended: None,
+            pending_cancellation: None,
         };
         self.watches.insert(id, watch);
         self.ids.insert(number, id);
@@ -245,7 +251,7 @@ where
         Ok(self.next_id - 1)
     }
 
-    fn reject_create(&self, reason: CancelReason) -> WatchReply {
+    fn reject_create(&self, reason: WatchCancelReason) -> WatchResponseWithCancelReason {
         let header = self.api.view_header(&self.stream.view());
         created(header, NO_WATCH, Some(reason))
     }
@@ -277,17 +283,17 @@ where
         let header = self.api.view_header(&view);
         let responses = event_responses(&header, id, changes, &watch.options, &view)?;
         watch.has_sent_events |= !responses.is_empty();
-        watch.ended = ended;
+        watch.pending_cancellation = ended;
         self.deliver(responses);
         if let Some(from) = behind {
             self.lagging.push_back((id, from));
         } else if !self.lagging.iter().any(|(behind, _)| *behind == id) {
-            self.cancel_if_ended(id, &view);
+            self.cancel_if_pending(id, &view);
         }
         Ok(())
     }
 
-    fn deliver(&mut self, responses: Vec<WatchReply>) {
+    fn deliver(&mut self, responses: Vec<WatchResponseWithCancelReason>) {
         let events = responses
             .iter()
             .map(|response| response.message.events.len());
@@ -305,7 +311,7 @@ where
         let view = match self.stream.caught_up(watch.number, from) {
             Ok(()) => {
                 let view = self.stream.view();
-                self.cancel_if_ended(id, &view);
+                self.cancel_if_pending(id, &view);
                 return Ok(());
             }
             Err(view) => view,
@@ -319,9 +325,12 @@ where
             return Ok(());
         }
         let newest = view.state.meta().kv_revision;
-        let last = watch.ended.as_ref().map_or(newest, |(last, _)| *last);
+        let last = watch
+            .pending_cancellation
+            .as_ref()
+            .map_or(newest, |(last, _)| *last);
         if from > last {
-            self.cancel_if_ended(id, &view);
+            self.cancel_if_pending(id, &view);
             return Ok(());
         }
         let wanted = |key: &[u8]| watch.range.contains(key);
@@ -337,18 +346,18 @@ where
     /// permission. That decision is stored in the watch's `ended` field.
     ///
     /// Call this method only after all events that the client may still see have been queued for sending.
-    fn cancel_if_ended(&mut self, id: i64, view: &ReadView) {
+    fn cancel_if_pending(&mut self, id: i64, view: &ReadView) {
         let ended = self
             .watches
             .get_mut(&id)
-            .and_then(|watch| watch.ended.take());
+            .and_then(|watch| watch.pending_cancellation.take());
         if let Some((_, reason)) = ended {
             self.close(id);
             let failure = CallFailure {
                 error: reason.into(),
                 request_id: String::new(),
             };
-            let reason = CancelReason::Error(Box::new(failure));
+            let reason = WatchCancelReason::Error(Box::new(failure));
             let header = self.api.view_header(view);
             self.ready.push_back(cancelled(header, id, Some(reason)));
         }

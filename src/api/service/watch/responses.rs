@@ -17,13 +17,13 @@ const BYTES_SOFT_MAX: usize = 1 << 20;
 
 /// A watch response together with the reason why the watch was cancelled, if it was. The reason is kept in structured
 /// form here. The transport layer converts it to text before it sends the response.
-pub(in crate::api) struct WatchReply {
+pub(in crate::api) struct WatchResponseWithCancelReason {
     pub(in crate::api) message: pb::WatchResponse,
-    pub(in crate::api) reason: Option<CancelReason>,
+    pub(in crate::api) reason: Option<WatchCancelReason>,
 }
 
 /// Reason why a watch was cancelled or could not be created.
-pub(in crate::api) enum CancelReason {
+pub(in crate::api) enum WatchCancelReason {
     /// The reason is one of etcd's fixed error texts. The text is sent to the client unchanged.
     Text(&'static str),
     /// The reason is an API error. It is converted to the same text that the client would see if a call failed with
@@ -53,8 +53,8 @@ impl WatchOptions {
     }
 }
 
-fn without_reason(message: pb::WatchResponse) -> WatchReply {
-    WatchReply {
+fn without_reason(message: pb::WatchResponse) -> WatchResponseWithCancelReason {
+    WatchResponseWithCancelReason {
         message,
         reason: None,
     }
@@ -63,9 +63,9 @@ fn without_reason(message: pb::WatchResponse) -> WatchReply {
 pub(super) fn created(
     header: pb::ResponseHeader,
     id: i64,
-    reason: Option<CancelReason>,
-) -> WatchReply {
-    WatchReply {
+    reason: Option<WatchCancelReason>,
+) -> WatchResponseWithCancelReason {
+    WatchResponseWithCancelReason {
         message: pb::WatchResponse {
             header: Some(header),
             watch_id: id,
@@ -80,9 +80,9 @@ pub(super) fn created(
 pub(super) fn cancelled(
     header: pb::ResponseHeader,
     id: i64,
-    reason: Option<CancelReason>,
-) -> WatchReply {
-    WatchReply {
+    reason: Option<WatchCancelReason>,
+) -> WatchResponseWithCancelReason {
+    WatchResponseWithCancelReason {
         message: pb::WatchResponse {
             header: Some(header),
             watch_id: id,
@@ -93,7 +93,11 @@ pub(super) fn cancelled(
     }
 }
 
-pub(super) fn compacted(header: pb::ResponseHeader, id: i64, compact_revision: i64) -> WatchReply {
+pub(super) fn compacted(
+    header: pb::ResponseHeader,
+    id: i64,
+    compact_revision: i64,
+) -> WatchResponseWithCancelReason {
     without_reason(pb::WatchResponse {
         header: Some(header),
         watch_id: id,
@@ -103,7 +107,7 @@ pub(super) fn compacted(header: pb::ResponseHeader, id: i64, compact_revision: i
     })
 }
 
-pub(super) fn progress(header: pb::ResponseHeader, id: i64) -> WatchReply {
+pub(super) fn progress(header: pb::ResponseHeader, id: i64) -> WatchResponseWithCancelReason {
     without_reason(pb::WatchResponse {
         header: Some(header),
         watch_id: id,
@@ -122,7 +126,7 @@ pub(super) fn event_responses(
     changes: Vec<(KvRevision, KvRecord)>,
     options: &WatchOptions,
     view: &ReadView,
-) -> Result<Vec<WatchReply>, ApiError> {
+) -> Result<Vec<WatchResponseWithCancelReason>, ApiError> {
     let mut responses = Vec::new();
     let mut events: Vec<mvccpb::Event> = Vec::new();
     let (mut bytes, mut last) = (0, 0);

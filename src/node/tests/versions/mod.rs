@@ -42,7 +42,7 @@ async fn upgrade(cluster: &NodeTestCluster, id: u64) {
 }
 
 #[test]
-fn entries_that_need_a_new_version_are_rejected_until_all_members_upgrade() {
+fn entries_needing_a_newer_version_are_rejected_until_all_members_upgrade() {
     simulate(1, 0.0, || async {
         let cluster = NodeTestCluster::start_at_version(OLD, 3, 1);
         cluster.leader().await;

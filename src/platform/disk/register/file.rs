@@ -10,7 +10,7 @@ use std::time::Duration;
 
 /// File offset of the second of the two copies of the commit counter. The first copy is at offset 0. At this distance,
 /// the two copies are in different pages, and in different sectors on any disk.
-const SLOT_STRIDE: u64 = 4096;
+const SECOND_COPY_OFFSET: u64 = 4096;
 
 /// Pause between two syncs of the file that holds the commit counter. Client requests do not wait for these syncs, but
 /// they do wait for other syncs on the same disk. The pause ensures that those other syncs are rarely delayed.
@@ -18,17 +18,17 @@ const SLOT_STRIDE: u64 = 4096;
 const SYNC_INTERVAL: Duration = Duration::from_millis(100);
 
 #[derive(Debug)]
-pub(in crate::platform::disk) struct CommitRegisterFile(Arc<CommitRegisterFileInner>);
+pub(in crate::platform::disk) struct CommitCounterFile(Arc<CommitCounterFileInner>);
 
 #[derive(Debug)]
-struct CommitRegisterFileInner {
+struct CommitCounterFileInner {
     path: PathBuf,
-    state: Mutex<CommitRegisterFileState>,
+    state: Mutex<CommitCounterFileState>,
 }
 
 #[derive(Debug, Default)]
-struct CommitRegisterFileState {
-    /// The open file that holds the commit counter. It is `None` until [`CommitRegisterFile::replace`] has created the
+struct CommitCounterFileState {
+    /// The open file that holds the commit counter. It is `None` until [`CommitCounterFile::replace`] has created the
     /// file.
     file: Option<Arc<File>>,
     /// Selects which of the two copies of the commit counter in the file is overwritten next. The value is 0 or 1.
@@ -38,9 +38,9 @@ struct CommitRegisterFileState {
     failure: Option<io::Error>,
 }
 
-impl CommitRegisterFile {
-    pub(in crate::platform::disk) fn new(path: PathBuf) -> CommitRegisterFile {
-        CommitRegisterFile(Arc::new(CommitRegisterFileInner {
+impl CommitCounterFile {
+    pub(in crate::platform::disk) fn new(path: PathBuf) -> CommitCounterFile {
+        CommitCounterFile(Arc::new(CommitCounterFileInner {
             path,
             state: Mutex::default(),
         }))
@@ -56,7 +56,7 @@ impl CommitRegisterFile {
             };
             let mut slots = [[0; REGISTER_BYTES]; 2];
             for (at, slot) in (0..).zip(&mut slots) {
-                file.seek(SeekFrom::Start(at * SLOT_STRIDE))?;
+                file.seek(SeekFrom::Start(at * SECOND_COPY_OFFSET))?;
                 read_up_to(&mut file, slot)?;
             }
             Ok(Some(slots))
@@ -65,9 +65,9 @@ impl CommitRegisterFile {
 
     pub(in crate::platform::disk) fn replace(&self, content: CommitRegisterSlot) -> io::Result<()> {
         let file = with_path_context(&self.0.path, || replace(&self.0.path, content))?;
-        *self.0.state() = CommitRegisterFileState {
+        *self.0.state() = CommitCounterFileState {
             file: Some(Arc::new(file)),
-            ..CommitRegisterFileState::default()
+            ..CommitCounterFileState::default()
         };
         Ok(())
     }
@@ -92,7 +92,7 @@ impl CommitRegisterFile {
 
 /// Syncs the commit counter's file on one of tokio's blocking threads, so that the sync does not delay client requests.
 /// If no tokio runtime is running, there are no client requests either, so the sync runs on the current thread.
-fn sync_in_background(shared: Arc<CommitRegisterFileInner>) {
+fn sync_in_background(shared: Arc<CommitCounterFileInner>) {
     #[cfg(not(simulated))]
     if let Ok(handle) = tokio::runtime::Handle::try_current() {
         handle.spawn_blocking(move || shared.sync(SYNC_INTERVAL));
@@ -101,7 +101,7 @@ fn sync_in_background(shared: Arc<CommitRegisterFileInner>) {
     shared.sync(Duration::ZERO);
 }
 
-impl CommitRegisterFileInner {
+impl CommitCounterFileInner {
     /// Syncs the most recent write to the commit counter's file, and then sleeps for `pause`. If a new counter value
     /// has been queued in the meantime, writes that value and starts over. Returns once no value is queued.
     fn sync(&self, pause: Duration) {
@@ -130,17 +130,17 @@ impl CommitRegisterFileInner {
         }
     }
 
-    fn state(&self) -> MutexGuard<'_, CommitRegisterFileState> {
+    fn state(&self) -> MutexGuard<'_, CommitCounterFileState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl CommitRegisterFileState {
+impl CommitCounterFileState {
     fn write(&self, content: CommitRegisterSlot) -> io::Result<()> {
         let file = self.file.as_deref();
         let mut file = file
             .ok_or_else(|| io::Error::other("the commit counter file has not been created yet"))?;
-        file.seek(SeekFrom::Start(self.next * SLOT_STRIDE))?;
+        file.seek(SeekFrom::Start(self.next * SECOND_COPY_OFFSET))?;
         file.write_all(&content)
     }
 }
@@ -153,12 +153,12 @@ fn replace(path: &Path, content: CommitRegisterSlot) -> io::Result<File> {
     let mut file = private_file().open(&name)?;
     file.set_len(0)?;
     // Give the file its full length up front, so that later syncs need no metadata update.
-    file.set_len(2 * SLOT_STRIDE)?;
+    file.set_len(2 * SECOND_COPY_OFFSET)?;
     for at in 0..2 {
-        file.seek(SeekFrom::Start(at * SLOT_STRIDE))?;
+        file.seek(SeekFrom::Start(at * SECOND_COPY_OFFSET))?;
         let mut page = content.to_vec();
         page.resize(
-            usize::try_from(SLOT_STRIDE).expect("SLOT_STRIDE fits in usize"),
+            usize::try_from(SECOND_COPY_OFFSET).expect("SLOT_STRIDE fits in usize"),
             0,
         );
         file.write_all(&page)?;
@@ -180,14 +180,14 @@ fn read_up_to(file: &mut File, slot: &mut CommitRegisterSlot) -> io::Result<()> 
 mod tests {
     use super::*;
 
-    fn slots(register: &CommitRegisterFile) -> [u8; 2] {
+    fn slots(register: &CommitCounterFile) -> [u8; 2] {
         register.read().unwrap().unwrap().map(|slot| slot[0])
     }
 
     #[test]
     fn two_copies_of_the_commit_counter_are_written_alternately() {
         let directory = tempfile::tempdir().unwrap();
-        let register = CommitRegisterFile::new(directory.path().join("register"));
+        let register = CommitCounterFile::new(directory.path().join("register"));
         assert_eq!(register.read().unwrap(), None);
         register.replace([1; REGISTER_BYTES]).unwrap();
         assert_eq!(slots(&register), [1, 1]);
@@ -198,9 +198,9 @@ mod tests {
     }
 
     #[test]
-    fn only_the_latest_commit_counter_value_is_queued_during_a_sync() {
+    fn only_the_newest_commit_counter_value_is_written_after_a_running_sync() {
         let directory = tempfile::tempdir().unwrap();
-        let register = CommitRegisterFile::new(directory.path().join("register"));
+        let register = CommitCounterFile::new(directory.path().join("register"));
         register.replace([1; REGISTER_BYTES]).unwrap();
         // Simulate a write whose sync is still in progress.
         register.0.state().write([2; REGISTER_BYTES]).unwrap();
@@ -214,11 +214,11 @@ mod tests {
     }
 
     #[test]
-    fn short_commit_counter_file_is_zero_padded_and_errors_name_the_path() {
+    fn too_short_commit_counter_file_is_read_as_padded_with_zeros() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("register");
         std::fs::write(&path, [7; 10]).unwrap();
-        let [first, second] = CommitRegisterFile::new(path.clone())
+        let [first, second] = CommitCounterFile::new(path.clone())
             .read()
             .unwrap()
             .unwrap();
@@ -227,7 +227,7 @@ mod tests {
             (&[7, 7, 7, 7, 7, 7, 7, 7, 7, 7, 0][..], [0; 64])
         );
         let below = path.join("below");
-        let error = CommitRegisterFile::new(below.clone())
+        let error = CommitCounterFile::new(below.clone())
             .replace(first)
             .unwrap_err();
         assert!(

@@ -10,7 +10,7 @@ pub(super) mod file;
 #[cfg(simulated)]
 use super::sim_disk::SimDisk;
 use super::slot::CommitRegisterSlot;
-use file::CommitRegisterFile;
+use file::CommitCounterFile;
 use std::io;
 
 /// Handle to the small file next to the store that holds the commit counter. The counter records how many commits the
@@ -19,11 +19,11 @@ use std::io;
 /// The file keeps two copies of the counter, which are called slots. They are written alternately, so that a crash can
 /// damage at most one of them. The handle is valid until the member stops or crashes.
 #[derive(Debug)]
-pub struct CommitRegister(pub(super) RealOrSimulatedCommitRegister);
+pub struct CommitRegister(pub(super) RealOrSimulatedCommitCounterFile);
 
 #[derive(Debug)]
-pub(super) enum RealOrSimulatedCommitRegister {
-    File(CommitRegisterFile),
+pub(super) enum RealOrSimulatedCommitCounterFile {
+    File(CommitCounterFile),
     #[cfg(simulated)]
     Simulated {
         disk: SimDisk,
@@ -39,9 +39,11 @@ impl CommitRegister {
     /// Returns an I/O error that names the file.
     pub fn read(&self) -> io::Result<Option<[CommitRegisterSlot; 2]>> {
         match &self.0 {
-            RealOrSimulatedCommitRegister::File(file) => file.read(),
+            RealOrSimulatedCommitCounterFile::File(file) => file.read(),
             #[cfg(simulated)]
-            RealOrSimulatedCommitRegister::Simulated { disk, epoch } => disk.read_register(*epoch),
+            RealOrSimulatedCommitCounterFile::Simulated { disk, epoch } => {
+                disk.read_register(*epoch)
+            }
         }
     }
 
@@ -53,9 +55,9 @@ impl CommitRegister {
     /// Returns an I/O error that names the file.
     pub fn replace(&self, content: CommitRegisterSlot) -> io::Result<()> {
         match &self.0 {
-            RealOrSimulatedCommitRegister::File(file) => file.replace(content),
+            RealOrSimulatedCommitCounterFile::File(file) => file.replace(content),
             #[cfg(simulated)]
-            RealOrSimulatedCommitRegister::Simulated { disk, epoch } => {
+            RealOrSimulatedCommitCounterFile::Simulated { disk, epoch } => {
                 disk.replace_register(*epoch, content)
             }
         }
@@ -70,9 +72,9 @@ impl CommitRegister {
     /// Returns an error if this write or the sync of an earlier write failed.
     pub fn set(&self, content: CommitRegisterSlot) -> io::Result<()> {
         match &self.0 {
-            RealOrSimulatedCommitRegister::File(file) => file.set(content),
+            RealOrSimulatedCommitCounterFile::File(file) => file.set(content),
             #[cfg(simulated)]
-            RealOrSimulatedCommitRegister::Simulated { disk, epoch } => {
+            RealOrSimulatedCommitCounterFile::Simulated { disk, epoch } => {
                 disk.set_register(*epoch, content)
             }
         }

@@ -28,7 +28,7 @@ const HEADERS: u8 = 1;
 const PADDED_OR_PRIORITY: u8 = 0x28;
 
 /// Index of `:authority` in the HPACK static table.
-const AUTHORITY: usize = 1;
+const AUTHORITY_HEADER_INDEX: usize = 1;
 
 /// The URL schemes that the rewriter replaces: `http://` becomes `http-@`, and `https://` becomes `https-@`. Each
 /// element holds three values: the length in bits, the Huffman code of the scheme, and the Huffman code of its
@@ -208,7 +208,7 @@ fn find_authority(block: &[u8]) -> Option<Range<usize>> {
         }
         let is_coded = rest.first()? & 0x80 != 0;
         let length = skip_string(&mut rest)?;
-        if name == AUTHORITY {
+        if name == AUTHORITY_HEADER_INDEX {
             let end = block.len() - rest.len();
             return is_coded.then_some(end - length..end);
         }
@@ -318,7 +318,7 @@ mod tests {
     }
 
     #[test]
-    fn url_scheme_in_http2_authority_is_rewritten_for_every_chunk_size() {
+    fn authority_url_scheme_is_rewritten_however_the_input_is_split() {
         for (url, host) in [
             ("http://127.0.0.1:2379", "http-@127.0.0.1:2379"),
             ("https://127.0.0.1:2379", "https-@127.0.0.1:2379"),
@@ -341,7 +341,7 @@ mod tests {
         #![proptest_config(ProptestConfig::with_cases(20_000))]
 
         #[test]
-        fn rewriter_changes_nothing_but_url_schemes_even_in_corrupt_frames(
+        fn authority_rewriter_changes_only_url_schemes_even_in_corrupt_frames(
             corruptions in proptest::collection::vec((any::<proptest::sample::Index>(), any::<u8>()), 0..8),
             part in 1_usize..400,
         ) {

@@ -16,14 +16,14 @@ const READ_CHUNK_BYTES: usize = 4_096;
 
 /// A stream whose HTTP version has been detected by reading its first bytes. Those bytes are not lost: later reads
 /// return them again, after they have passed through the [`Http2AuthorityRewriter`].
-pub(super) struct ProtocolDetectedStream<S> {
+pub(super) struct StreamWithKnownHttpVersion<S> {
     stream: S,
     /// The filter that rewrites the `:authority` header in the incoming bytes. It is `None` once the rest of the stream
     /// can be passed on without inspection.
     rewriter: Option<Http2AuthorityRewriter>,
 }
 
-impl<S: AsyncRead + Unpin> ProtocolDetectedStream<S> {
+impl<S: AsyncRead + Unpin> StreamWithKnownHttpVersion<S> {
     /// Reads from `stream` until its first bytes identify the protocol.
     ///
     /// hyper has no timeout for receiving the HTTP/2 preface, so a client that sends only one byte could keep a
@@ -55,11 +55,11 @@ impl<S: AsyncRead + Unpin> ProtocolDetectedStream<S> {
         };
         let protocol = detection.await.map_err(timed_out)??;
         let rewriter = Some(rewriter);
-        Ok((protocol, ProtocolDetectedStream { stream, rewriter }))
+        Ok((protocol, StreamWithKnownHttpVersion { stream, rewriter }))
     }
 }
 
-impl<S: AsyncRead + Unpin> AsyncRead for ProtocolDetectedStream<S> {
+impl<S: AsyncRead + Unpin> AsyncRead for StreamWithKnownHttpVersion<S> {
     fn poll_read(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
@@ -85,7 +85,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for ProtocolDetectedStream<S> {
     }
 }
 
-impl<S: AsyncWrite + Unpin> AsyncWrite for ProtocolDetectedStream<S> {
+impl<S: AsyncWrite + Unpin> AsyncWrite for StreamWithKnownHttpVersion<S> {
     fn poll_write(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,

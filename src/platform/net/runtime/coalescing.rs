@@ -16,13 +16,13 @@ const CALLS_MIN: usize = 8;
 /// A hyper executor for the calls of one connection. It spawns a task for each call, and counts how many calls are
 /// open. While many calls are open, the connection combines their responses into fewer socket writes.
 #[derive(Clone, Default)]
-pub(in crate::platform::net) struct CoalescingExecutor {
+pub(in crate::platform::net) struct WriteCoalescingExecutor {
     /// Counts the open calls. Each call holds a weak reference to this `Arc`, so the `Arc`'s weak count equals the
     /// number of open calls.
     calls: Arc<()>,
 }
 
-impl CoalescingExecutor {
+impl WriteCoalescingExecutor {
     /// Runs the future `connection` to completion. While many calls are open, the future yields to the scheduler once
     /// each time it is woken. Other calls that are ready can then add their responses, so that a single socket write
     /// sends them all.
@@ -42,7 +42,7 @@ impl CoalescingExecutor {
     }
 }
 
-impl<F: Future<Output = ()> + Send + 'static> hyper::rt::Executor<F> for CoalescingExecutor {
+impl<F: Future<Output = ()> + Send + 'static> hyper::rt::Executor<F> for WriteCoalescingExecutor {
     fn execute(&self, call: F) {
         let open = Arc::downgrade(&self.calls);
         tokio::spawn(call.map(move |()| drop(open)));
@@ -52,15 +52,15 @@ impl<F: Future<Output = ()> + Send + 'static> hyper::rt::Executor<F> for Coalesc
 #[cfg(test)]
 #[cfg(not(simulated))]
 mod tests {
-    use super::CoalescingExecutor;
+    use super::WriteCoalescingExecutor;
     use hyper::rt::Executor as _;
     use tokio::sync::mpsc;
 
     const CALLS: usize = 50;
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-    async fn responses_that_are_ready_together_are_written_together() {
-        let coalescing = CoalescingExecutor::default();
+    async fn responses_ready_at_the_same_time_share_a_socket_write() {
+        let coalescing = WriteCoalescingExecutor::default();
         let executor = coalescing.clone();
         let connection = async move {
             let (sender, mut receiver) = mpsc::unbounded_channel();

@@ -2,7 +2,7 @@
 
 mod coalescing;
 
-pub(super) use coalescing::CoalescingExecutor;
+pub(super) use coalescing::WriteCoalescingExecutor;
 
 use crate::platform::SingleTimerSleep;
 use std::pin::Pin;

@@ -1,21 +1,21 @@
 //! Bulk loading, which builds a tree from the leaves upwards without copying or splitting any node.
 
 use super::keys::PackedKeys;
-use super::{BRANCH_MAX, KEY_BYTES_MAX, KeyTree, LEAF_MAX, Subtree, TreeNode};
-use crate::state::kv::version::LatestVersion;
+use super::{BRANCH_MAX, KEY_BYTES_MAX, KeyTree, KeyTreeNode, LEAF_MAX, Subtree};
+use crate::state::kv::version::LatestKeyVersion;
 
 impl KeyTree {
     /// Builds a tree from keys that are sorted and distinct.
     pub(in crate::state::kv) fn from_sorted<'k>(
-        keys: impl Iterator<Item = (&'k [u8], LatestVersion)>,
+        keys: impl Iterator<Item = (&'k [u8], LatestKeyVersion)>,
     ) -> KeyTree {
-        let mut nodes = build_level(keys, LEAF_MAX, |keys, latest| TreeNode::Leaf {
+        let mut nodes = build_level(keys, LEAF_MAX, |keys, latest| KeyTreeNode::Leaf {
             keys,
             latest,
         });
         while nodes.len() > 1 {
             nodes = build_level(nodes.into_iter(), BRANCH_MAX, |separators, children| {
-                TreeNode::Branch {
+                KeyTreeNode::Branch {
                     separators,
                     children,
                 }
@@ -31,7 +31,7 @@ impl KeyTree {
 fn build_level<'k, T>(
     items: impl Iterator<Item = (&'k [u8], T)>,
     most: usize,
-    node: impl Fn(PackedKeys, Vec<T>) -> TreeNode,
+    node: impl Fn(PackedKeys, Vec<T>) -> KeyTreeNode,
 ) -> Vec<(&'k [u8], Subtree)> {
     let mut items = items.peekable();
     let mut nodes = Vec::new();

@@ -5,7 +5,7 @@ mod bulk;
 mod keys;
 mod walk;
 
-use super::version::LatestVersion;
+use super::version::LatestKeyVersion;
 use keys::PackedKeys;
 use std::sync::Arc;
 
@@ -33,15 +33,15 @@ pub(super) struct KeyTree {
 /// A tree node with statistics about all keys below it.
 #[derive(Clone, Debug, Default)]
 struct Subtree {
-    node: Arc<TreeNode>,
+    node: Arc<KeyTreeNode>,
     stats: SubtreeStats,
 }
 
 #[derive(Clone, Debug)]
-enum TreeNode {
+enum KeyTreeNode {
     Leaf {
         keys: PackedKeys,
-        latest: Vec<LatestVersion>,
+        latest: Vec<LatestKeyVersion>,
     },
     Branch {
         /// One separator key for each child, used to find the child that holds a key. A child's separator is less than
@@ -52,9 +52,9 @@ enum TreeNode {
     },
 }
 
-impl Default for TreeNode {
-    fn default() -> TreeNode {
-        TreeNode::Leaf {
+impl Default for KeyTreeNode {
+    fn default() -> KeyTreeNode {
+        KeyTreeNode::Leaf {
             keys: PackedKeys::default(),
             latest: Vec::new(),
         }
@@ -84,8 +84,8 @@ impl SubtreeStats {
     /// `previous` is the version that `new` replaces, or `None` if the key is new.
     fn replace_version(
         self,
-        new: &LatestVersion,
-        previous: Option<&LatestVersion>,
+        new: &LatestKeyVersion,
+        previous: Option<&LatestKeyVersion>,
     ) -> SubtreeStats {
         let previous = previous.map(SubtreeStats::of).unwrap_or_default();
         let stats = self.combine(SubtreeStats::of(new));
@@ -96,7 +96,7 @@ impl SubtreeStats {
         }
     }
 
-    fn of(latest: &LatestVersion) -> SubtreeStats {
+    fn of(latest: &LatestKeyVersion) -> SubtreeStats {
         let is_tombstone = latest.version.tombstone;
         SubtreeStats {
             live: usize::from(!is_tombstone),
@@ -114,12 +114,16 @@ impl KeyTree {
 
     /// Sets the latest version of `key`, and returns the version that it replaces. If the key is already in the tree,
     /// it keeps its numeric id.
-    pub(super) fn insert(&mut self, key: &[u8], latest: LatestVersion) -> Option<LatestVersion> {
+    pub(super) fn insert(
+        &mut self,
+        key: &[u8],
+        latest: LatestKeyVersion,
+    ) -> Option<LatestKeyVersion> {
         let (previous, split) = self.root.insert(key, latest);
         if let Some((separator, right)) = split {
             let left = std::mem::take(&mut self.root);
             let first = PackedKeys::default().replaced(0..0, Some(&[]));
-            self.root = Subtree::new(TreeNode::Branch {
+            self.root = Subtree::new(KeyTreeNode::Branch {
                 separators: first.replaced(1..1, Some(&separator)),
                 children: vec![left, right],
             });
@@ -130,7 +134,7 @@ impl KeyTree {
     /// Removes a key from the tree.
     pub(super) fn remove(&mut self, key: &[u8]) {
         self.root.remove(key);
-        while let TreeNode::Branch { children, .. } = &*self.root.node
+        while let KeyTreeNode::Branch { children, .. } = &*self.root.node
             && children.len() <= 1
         {
             self.root = children.first().cloned().unwrap_or_default();
@@ -143,20 +147,24 @@ impl KeyTree {
 type NodeSplit = Option<(Box<[u8]>, Subtree)>;
 
 impl Subtree {
-    fn new(node: TreeNode) -> Subtree {
+    fn new(node: KeyTreeNode) -> Subtree {
         let stats = node.sum();
         let node = Arc::new(node);
         Subtree { node, stats }
     }
 
-    fn insert(&mut self, key: &[u8], new: LatestVersion) -> (Option<LatestVersion>, NodeSplit) {
+    fn insert(
+        &mut self,
+        key: &[u8],
+        new: LatestKeyVersion,
+    ) -> (Option<LatestKeyVersion>, NodeSplit) {
         let node = Arc::make_mut(&mut self.node);
         let (previous, grown) = match node {
-            TreeNode::Leaf { keys, latest } => match keys.search(key) {
+            KeyTreeNode::Leaf { keys, latest } => match keys.search(key) {
                 Ok(index) => {
                     let id = latest[index].id;
                     let previous =
-                        std::mem::replace(&mut latest[index], LatestVersion { id, ..new });
+                        std::mem::replace(&mut latest[index], LatestKeyVersion { id, ..new });
                     (Some(previous), None)
                 }
                 Err(index) => {
@@ -166,7 +174,7 @@ impl Subtree {
                     (None, Some(index))
                 }
             },
-            TreeNode::Branch {
+            KeyTreeNode::Branch {
                 separators,
                 children,
             } => {
@@ -193,13 +201,13 @@ impl Subtree {
     fn remove(&mut self, key: &[u8]) {
         let node = Arc::make_mut(&mut self.node);
         match node {
-            TreeNode::Leaf { keys, latest } => {
+            KeyTreeNode::Leaf { keys, latest } => {
                 if let Ok(index) = keys.search(key) {
                     *keys = keys.replaced(index..index + 1, None);
                     latest.remove(index);
                 }
             }
-            TreeNode::Branch {
+            KeyTreeNode::Branch {
                 separators,
                 children,
             } => {
@@ -234,8 +242,8 @@ fn merge_siblings(separators: &mut PackedKeys, children: &mut Vec<Subtree>, left
     child.stats = child.stats.combine(right.stats);
     match (Arc::make_mut(&mut child.node), &*right.node) {
         (
-            TreeNode::Leaf { keys, latest },
-            TreeNode::Leaf {
+            KeyTreeNode::Leaf { keys, latest },
+            KeyTreeNode::Leaf {
                 keys: more,
                 latest: newer,
             },
@@ -244,11 +252,11 @@ fn merge_siblings(separators: &mut PackedKeys, children: &mut Vec<Subtree>, left
             latest.extend_from_slice(newer);
         }
         (
-            TreeNode::Branch {
+            KeyTreeNode::Branch {
                 separators,
                 children,
             },
-            TreeNode::Branch {
+            KeyTreeNode::Branch {
                 separators: more,
                 children: others,
             },
@@ -260,21 +268,21 @@ fn merge_siblings(separators: &mut PackedKeys, children: &mut Vec<Subtree>, left
     }
 }
 
-impl TreeNode {
+impl KeyTreeNode {
     fn len(&self) -> usize {
         match self {
-            TreeNode::Leaf { latest, .. } => latest.len(),
-            TreeNode::Branch { children, .. } => children.len(),
+            KeyTreeNode::Leaf { latest, .. } => latest.len(),
+            KeyTreeNode::Branch { children, .. } => children.len(),
         }
     }
 
     fn sum(&self) -> SubtreeStats {
         match self {
-            TreeNode::Leaf { latest, .. } => latest
+            KeyTreeNode::Leaf { latest, .. } => latest
                 .iter()
                 .map(SubtreeStats::of)
                 .fold(SubtreeStats::default(), SubtreeStats::combine),
-            TreeNode::Branch { children, .. } => {
+            KeyTreeNode::Branch { children, .. } => {
                 let sums = children.iter().map(|child| child.stats);
                 sums.fold(SubtreeStats::default(), SubtreeStats::combine)
             }
@@ -289,8 +297,8 @@ impl TreeNode {
     fn split(&mut self, grown: usize) -> NodeSplit {
         let len = self.len();
         let (keys, max_len) = match self {
-            TreeNode::Leaf { keys, .. } => (keys, LEAF_MAX),
-            TreeNode::Branch { separators, .. } => (separators, BRANCH_MAX),
+            KeyTreeNode::Leaf { keys, .. } => (keys, LEAF_MAX),
+            KeyTreeNode::Branch { separators, .. } => (separators, BRANCH_MAX),
         };
         let is_long = len > 1 && keys.bytes() > KEY_BYTES_MAX;
         if len <= max_len && !is_long {
@@ -301,11 +309,11 @@ impl TreeNode {
         let tail = keys.replaced(0..at, None);
         *keys = keys.replaced(at..len, None);
         let right = match self {
-            TreeNode::Leaf { latest, .. } => TreeNode::Leaf {
+            KeyTreeNode::Leaf { latest, .. } => KeyTreeNode::Leaf {
                 keys: tail,
                 latest: split_and_shrink(latest, at),
             },
-            TreeNode::Branch { children, .. } => TreeNode::Branch {
+            KeyTreeNode::Branch { children, .. } => KeyTreeNode::Branch {
                 separators: tail,
                 children: split_and_shrink(children, at),
             },

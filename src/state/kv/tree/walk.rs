@@ -1,23 +1,23 @@
 //! Lookups, range scans and range counts on the key tree.
 
-use super::{KeyTree, LatestVersion, Subtree, TreeNode, child_of};
-use crate::state::key_range::{KeyRange, UpperBound};
+use super::{KeyTree, KeyTreeNode, LatestKeyVersion, Subtree, child_of};
+use crate::state::key_range::{KeyRange, KeyUpperBound};
 use std::ops::ControlFlow;
 
 /// Bounds of a scan: inclusive start and exclusive end. `None` means unbounded.
 #[derive(Clone, Copy, Debug, Default)]
-struct ScanBounds<'k> {
+struct KeyScanBounds<'k> {
     start: Option<&'k [u8]>,
     end: Option<&'k [u8]>,
 }
 
-impl<'k> ScanBounds<'k> {
-    fn of(range: &'k KeyRange) -> ScanBounds<'k> {
-        ScanBounds {
+impl<'k> KeyScanBounds<'k> {
+    fn of(range: &'k KeyRange) -> KeyScanBounds<'k> {
+        KeyScanBounds {
             start: Some(&range.start),
             end: match &range.end {
-                UpperBound::Before(end) => Some(end),
-                UpperBound::Open => None,
+                KeyUpperBound::Before(end) => Some(end),
+                KeyUpperBound::Open => None,
             },
         }
     }
@@ -25,8 +25,8 @@ impl<'k> ScanBounds<'k> {
     /// Returns the bounds for scanning one child of a branch node. The scan covers the children at the indices `first`
     /// to `last`, and `index` is the child in question. The start bound applies only to the first child, and the end
     /// bound applies only to the last child.
-    fn of_child(self, index: usize, first: usize, last: usize) -> ScanBounds<'k> {
-        ScanBounds {
+    fn of_child(self, index: usize, first: usize, last: usize) -> KeyScanBounds<'k> {
+        KeyScanBounds {
             start: self.start.filter(|_| index == first),
             end: self.end.filter(|_| index == last),
         }
@@ -35,14 +35,14 @@ impl<'k> ScanBounds<'k> {
 
 impl KeyTree {
     /// Returns the latest version of `key`, which may be a tombstone.
-    pub(in crate::state) fn get(&self, key: &[u8]) -> Option<&LatestVersion> {
+    pub(in crate::state) fn get(&self, key: &[u8]) -> Option<&LatestKeyVersion> {
         let mut node = &*self.root.node;
         loop {
             match node {
-                TreeNode::Leaf { keys, latest } => {
+                KeyTreeNode::Leaf { keys, latest } => {
                     return keys.search(key).ok().map(|index| &latest[index]);
                 }
-                TreeNode::Branch {
+                KeyTreeNode::Branch {
                     separators,
                     children,
                 } => node = &children[child_of(separators, key)].node,
@@ -54,17 +54,19 @@ impl KeyTree {
     pub(in crate::state) fn visit(
         &self,
         range: &KeyRange,
-        mut visit: impl FnMut(&[u8], &LatestVersion) -> ControlFlow<()>,
+        mut visit: impl FnMut(&[u8], &LatestKeyVersion) -> ControlFlow<()>,
     ) {
-        let _ = self.root.visit(ScanBounds::of(range), &mut visit);
+        let _ = self.root.visit(KeyScanBounds::of(range), &mut visit);
     }
 
     /// Calls `visit` for every key, in order.
-    pub(in crate::state) fn visit_all(&self, mut visit: impl FnMut(&[u8], &LatestVersion)) {
-        let _ = self.root.visit(ScanBounds::default(), &mut |key, latest| {
-            visit(key, latest);
-            ControlFlow::Continue(())
-        });
+    pub(in crate::state) fn visit_all(&self, mut visit: impl FnMut(&[u8], &LatestKeyVersion)) {
+        let _ = self
+            .root
+            .visit(KeyScanBounds::default(), &mut |key, latest| {
+                visit(key, latest);
+                ControlFlow::Continue(())
+            });
     }
 
     /// Counts the keys of `range` that existed at `revision`. The range must not be empty.
@@ -76,16 +78,17 @@ impl KeyTree {
         &self,
         range: &KeyRange,
         revision: i64,
-        was_alive: &impl Fn(&LatestVersion) -> bool,
+        was_alive: &impl Fn(&LatestKeyVersion) -> bool,
     ) -> usize {
-        self.root.count(ScanBounds::of(range), revision, was_alive)
+        self.root
+            .count(KeyScanBounds::of(range), revision, was_alive)
     }
 
     /// Returns the keys whose latest version is a tombstone written at or before `revision`.
     pub(in crate::state) fn tombstones_up_to(
         &self,
         revision: i64,
-    ) -> Vec<(Box<[u8]>, LatestVersion)> {
+    ) -> Vec<(Box<[u8]>, LatestKeyVersion)> {
         let mut tombstones = Vec::new();
         self.root.collect_tombstones(revision, &mut tombstones);
         tombstones
@@ -96,7 +99,7 @@ impl KeyTree {
     pub(in crate::state) fn visit_near_tombstones(
         &self,
         start: &[u8],
-        mut visit: impl FnMut(&[u8], &LatestVersion) -> ControlFlow<()>,
+        mut visit: impl FnMut(&[u8], &LatestKeyVersion) -> ControlFlow<()>,
     ) -> ControlFlow<()> {
         self.root.visit_near_tombstones(Some(start), &mut visit)
     }
@@ -105,15 +108,15 @@ impl KeyTree {
 impl Subtree {
     fn visit(
         &self,
-        bounds: ScanBounds<'_>,
-        visit: &mut impl FnMut(&[u8], &LatestVersion) -> ControlFlow<()>,
+        bounds: KeyScanBounds<'_>,
+        visit: &mut impl FnMut(&[u8], &LatestKeyVersion) -> ControlFlow<()>,
     ) -> ControlFlow<()> {
         match &*self.node {
-            TreeNode::Leaf { keys, latest } => {
+            KeyTreeNode::Leaf { keys, latest } => {
                 let (first, past_last) = keys.index_range(bounds);
                 (first..past_last).try_for_each(|index| visit(keys.get(index), &latest[index]))
             }
-            TreeNode::Branch {
+            KeyTreeNode::Branch {
                 separators,
                 children,
             } => {
@@ -130,20 +133,20 @@ impl Subtree {
 
     fn count(
         &self,
-        bounds: ScanBounds<'_>,
+        bounds: KeyScanBounds<'_>,
         revision: i64,
-        was_alive: &impl Fn(&LatestVersion) -> bool,
+        was_alive: &impl Fn(&LatestKeyVersion) -> bool,
     ) -> usize {
         if bounds.start.is_none() && bounds.end.is_none() && self.stats.last_changed <= revision {
             return self.stats.live;
         }
         match &*self.node {
-            TreeNode::Leaf { keys, latest } => {
+            KeyTreeNode::Leaf { keys, latest } => {
                 let (first, past_last) = keys.index_range(bounds);
                 let within = latest[first..past_last].iter();
                 within.filter(|latest| was_alive(latest)).count()
             }
-            TreeNode::Branch {
+            KeyTreeNode::Branch {
                 separators,
                 children,
             } => {
@@ -163,13 +166,13 @@ impl Subtree {
     fn visit_near_tombstones(
         &self,
         start: Option<&[u8]>,
-        visit: &mut impl FnMut(&[u8], &LatestVersion) -> ControlFlow<()>,
+        visit: &mut impl FnMut(&[u8], &LatestKeyVersion) -> ControlFlow<()>,
     ) -> ControlFlow<()> {
         if self.stats.tombstones == 0 {
             return ControlFlow::Continue(());
         }
-        let bounds = ScanBounds { start, end: None };
-        let TreeNode::Branch {
+        let bounds = KeyScanBounds { start, end: None };
+        let KeyTreeNode::Branch {
             separators,
             children,
         } = &*self.node
@@ -182,19 +185,23 @@ impl Subtree {
         })
     }
 
-    fn collect_tombstones(&self, revision: i64, tombstones: &mut Vec<(Box<[u8]>, LatestVersion)>) {
+    fn collect_tombstones(
+        &self,
+        revision: i64,
+        tombstones: &mut Vec<(Box<[u8]>, LatestKeyVersion)>,
+    ) {
         if self.stats.tombstones == 0 {
             return;
         }
         match &*self.node {
-            TreeNode::Leaf { keys, latest } => {
+            KeyTreeNode::Leaf { keys, latest } => {
                 for (index, latest) in latest.iter().enumerate() {
                     if latest.version.tombstone && latest.at.main <= revision {
                         tombstones.push((keys.get(index).into(), *latest));
                     }
                 }
             }
-            TreeNode::Branch { children, .. } => {
+            KeyTreeNode::Branch { children, .. } => {
                 for child in children {
                     child.collect_tombstones(revision, tombstones);
                 }
@@ -205,18 +212,18 @@ impl Subtree {
 
 impl super::PackedKeys {
     /// Returns the range of indices of the keys that lie within `bounds`, as `(start, end)`. The end is exclusive.
-    fn index_range(&self, bounds: ScanBounds<'_>) -> (usize, usize) {
+    fn index_range(&self, bounds: KeyScanBounds<'_>) -> (usize, usize) {
         let index = |key| self.search(key).unwrap_or_else(|index| index);
         let first = bounds.start.map_or(0, index);
         (first, bounds.end.map_or(self.len(), index).max(first))
     }
 }
 
-fn first_child(separators: &super::PackedKeys, bounds: ScanBounds<'_>) -> usize {
+fn first_child(separators: &super::PackedKeys, bounds: KeyScanBounds<'_>) -> usize {
     bounds.start.map_or(0, |start| child_of(separators, start))
 }
 
-fn last_child(separators: &super::PackedKeys, bounds: ScanBounds<'_>) -> usize {
+fn last_child(separators: &super::PackedKeys, bounds: KeyScanBounds<'_>) -> usize {
     bounds
         .end
         .map_or(separators.len().saturating_sub(1), |end| {

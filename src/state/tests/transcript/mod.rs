@@ -280,7 +280,7 @@ fn invalid_role_changes_fail_with_the_same_errors_as_in_etcd() {
 }
 
 #[test]
-fn enabling_auth_needs_root_and_disabling_it_invalidates_tokens() {
+fn disabling_auth_invalidates_all_tokens() {
     check(include_str!("../testdata/switching.txt"));
 }
 
@@ -290,7 +290,7 @@ fn tokens_become_invalid_after_password_change_or_user_deletion() {
 }
 
 #[test]
-fn simple_tokens_are_refreshed_expired_and_evicted_by_log_entries() {
+fn log_entries_control_the_lifetime_of_simple_tokens() {
     check(include_str!("../testdata/tokens.txt"));
 }
 
@@ -305,7 +305,7 @@ fn put_delete_and_get_need_the_matching_permissions() {
 }
 
 #[test]
-fn transactions_are_checked_completely_and_applied_atomically() {
+fn transaction_is_fully_validated_before_it_changes_any_key() {
     check(include_str!("../testdata/transactions.txt"));
 }
 
@@ -320,7 +320,7 @@ fn alarms_block_requests_until_they_are_cleared() {
 }
 
 #[test]
-fn leases_track_attached_keys_and_lease_calls_need_permission_on_those_keys() {
+fn lease_calls_need_permission_on_the_attached_keys() {
     check(include_str!("../testdata/leases.txt"));
 }
 

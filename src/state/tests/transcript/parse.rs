@@ -79,7 +79,7 @@ fn row((line, text): (usize, &str)) -> TranscriptRow {
 
 /// Parses the command in one row of a test transcript. A row consists of a caller, a command and the expected result.
 pub(super) fn request(command: &str) -> TranscriptCommand {
-    let mut words = WordReader {
+    let mut words = CommandWordReader {
         words: command.split_whitespace().collect(),
         at: 0,
     };
@@ -91,7 +91,7 @@ pub(super) fn request(command: &str) -> TranscriptCommand {
     request
 }
 
-fn verb(words: &mut WordReader<'_>) -> TranscriptCommand {
+fn verb(words: &mut CommandWordReader<'_>) -> TranscriptCommand {
     match words.next() {
         "get" => {
             let range = range(words);
@@ -172,7 +172,7 @@ fn verb(words: &mut WordReader<'_>) -> TranscriptCommand {
 
 /// Parses one of the three alarm commands: `alarms`, `alarm-raise ID TYPE` or `alarm-end ID TYPE`. `TYPE` is `nospace`
 /// or `corrupt`.
-fn alarm_command(word: &str, words: &mut WordReader<'_>) -> TranscriptCommand {
+fn alarm_command(word: &str, words: &mut CommandWordReader<'_>) -> TranscriptCommand {
     let active = match word {
         "alarms" => return TranscriptCommand::Alarms,
         "alarm-raise" => true,
@@ -189,7 +189,7 @@ fn alarm_command(word: &str, words: &mut WordReader<'_>) -> TranscriptCommand {
     TranscriptCommand::Apply(Op::Member(MemberOp::Alarm(change)))
 }
 
-fn member_command(word: &str, words: &mut WordReader<'_>) -> TranscriptCommand {
+fn member_command(word: &str, words: &mut CommandWordReader<'_>) -> TranscriptCommand {
     TranscriptCommand::Apply(Op::Member(match word {
         "members" => return TranscriptCommand::Members,
         "member-publish" => MemberOp::Publish(MemberPublish {
@@ -210,12 +210,12 @@ fn member_command(word: &str, words: &mut WordReader<'_>) -> TranscriptCommand {
 }
 
 /// A cursor over the words of a command.
-struct WordReader<'a> {
+struct CommandWordReader<'a> {
     words: Vec<&'a str>,
     at: usize,
 }
 
-impl<'a> WordReader<'a> {
+impl<'a> CommandWordReader<'a> {
     fn peek(&self) -> Option<&'a str> {
         self.words.get(self.at).copied()
     }
@@ -294,7 +294,7 @@ fn bytes(word: &str) -> Bytes {
 
 /// Parses a key range, which is a key followed by an optional range end. The word after the key is taken as the range
 /// end unless it is a keyword or an option.
-fn raw_range(words: &mut WordReader<'_>) -> RawRange {
+fn raw_range(words: &mut CommandWordReader<'_>) -> RawRange {
     let key = words.bytes();
     let is_range_end = |word: &str| {
         let keywords = ["prev", "detailed", "keys-only", "count-only", ";", "}", "]"];
@@ -307,7 +307,7 @@ fn raw_range(words: &mut WordReader<'_>) -> RawRange {
     RawRange { key, range_end }
 }
 
-fn range(words: &mut WordReader<'_>) -> Range {
+fn range(words: &mut CommandWordReader<'_>) -> Range {
     let mut range = Range {
         range: raw_range(words),
         ..Range::default()
@@ -355,7 +355,7 @@ fn sort_by(text: &str) -> (SortTarget, SortOrder) {
     (target, order)
 }
 
-fn put(words: &mut WordReader<'_>) -> Put {
+fn put(words: &mut CommandWordReader<'_>) -> Put {
     let mut put = Put {
         key: words.bytes(),
         value: words.bytes(),
@@ -376,7 +376,7 @@ fn put(words: &mut WordReader<'_>) -> Put {
     }
 }
 
-fn delete_range(words: &mut WordReader<'_>) -> DeleteRange {
+fn delete_range(words: &mut CommandWordReader<'_>) -> DeleteRange {
     DeleteRange {
         range: raw_range(words),
         prev_kv: words.skip("prev"),
@@ -385,7 +385,7 @@ fn delete_range(words: &mut WordReader<'_>) -> DeleteRange {
 
 /// Parses a transaction of the form `[ compare ; … ] { op ; … } { op ; … }`. The three lists are the comparisons, the
 /// success branch and the failure branch.
-fn txn(words: &mut WordReader<'_>) -> Txn {
+fn txn(words: &mut CommandWordReader<'_>) -> Txn {
     Txn {
         compares: list(words, "[", "]", compare),
         success: list(words, "{", "}", txn_op),
@@ -394,10 +394,10 @@ fn txn(words: &mut WordReader<'_>) -> Txn {
 }
 
 fn list<T>(
-    words: &mut WordReader<'_>,
+    words: &mut CommandWordReader<'_>,
     open: &str,
     close: &str,
-    item: impl Fn(&mut WordReader<'_>) -> T,
+    item: impl Fn(&mut CommandWordReader<'_>) -> T,
 ) -> Vec<T> {
     assert!(words.skip(open), "{open} is missing");
     let mut items = Vec::new();
@@ -408,7 +408,7 @@ fn list<T>(
     items
 }
 
-fn txn_op(words: &mut WordReader<'_>) -> TxnOp {
+fn txn_op(words: &mut CommandWordReader<'_>) -> TxnOp {
     match words.next() {
         "get" => TxnOp::Range(range(words)),
         "put" => TxnOp::Put(put(words)),
@@ -419,7 +419,7 @@ fn txn_op(words: &mut WordReader<'_>) -> TxnOp {
 }
 
 /// Parses a comparison: `field key [end] relation operand`.
-fn compare(words: &mut WordReader<'_>) -> Compare {
+fn compare(words: &mut CommandWordReader<'_>) -> Compare {
     let field = words.next();
     let range = raw_range(words);
     let relation = match words.next() {
@@ -456,7 +456,7 @@ fn expiry_argument(word: &str) -> (String, u64) {
     )
 }
 
-fn login(words: &mut WordReader<'_>) -> LoginCommand {
+fn login(words: &mut CommandWordReader<'_>) -> LoginCommand {
     let name = words.text().into();
     let epoch = words
         .option("epoch")
@@ -485,7 +485,7 @@ fn login(words: &mut WordReader<'_>) -> LoginCommand {
     }
 }
 
-fn user_add(words: &mut WordReader<'_>) -> UserAdd {
+fn user_add(words: &mut CommandWordReader<'_>) -> UserAdd {
     let name = words.text().into();
     let no_password = words.skip("no-password");
     let password = if words.peek().is_some() {
@@ -500,7 +500,7 @@ fn user_add(words: &mut WordReader<'_>) -> UserAdd {
     }
 }
 
-fn permission(words: &mut WordReader<'_>) -> Option<Permission> {
+fn permission(words: &mut CommandWordReader<'_>) -> Option<Permission> {
     let kind = match words.peek()? {
         "read" => PermissionKind::Read,
         "write" => PermissionKind::Write,

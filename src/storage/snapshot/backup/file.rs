@@ -8,9 +8,9 @@ use crate::storage::snapshot::EncodedSnapshotRow;
 use std::io::{Read, Seek, SeekFrom};
 
 /// A backup file opened for reading, in etcd's snapshot format or the legacy Gatehouse format.
-pub struct BackupFile<F>(BackupFormat<F>);
+pub struct BackupFile<F>(BackupReaderByFormat<F>);
 
-enum BackupFormat<F> {
+enum BackupReaderByFormat<F> {
     Legacy(LegacyBackupFile<F>),
     Etcd(Box<EtcdSnapshotFile<F>>),
 }
@@ -24,9 +24,9 @@ impl<F: Read + Seek> BackupFile<F> {
         let length = file.seek(SeekFrom::End(0))?;
         file.rewind()?;
         let kind = if legacy::has_magic(&mut file)? {
-            BackupFormat::Legacy(LegacyBackupFile::open(file, length)?)
+            BackupReaderByFormat::Legacy(LegacyBackupFile::open(file, length)?)
         } else {
-            BackupFormat::Etcd(Box::new(EtcdSnapshotFile::open(file, length)?))
+            BackupReaderByFormat::Etcd(Box::new(EtcdSnapshotFile::open(file, length)?))
         };
         Ok(BackupFile(kind))
     }
@@ -38,8 +38,8 @@ impl<F: Read + Seek> BackupFile<F> {
     /// Fails in the same cases as [`BackupFile::open`].
     pub fn remarks(&mut self) -> Result<Vec<String>, BackupError> {
         match &mut self.0 {
-            BackupFormat::Legacy(_) => Ok(Vec::new()),
-            BackupFormat::Etcd(file) => file.remarks(),
+            BackupReaderByFormat::Legacy(_) => Ok(Vec::new()),
+            BackupReaderByFormat::Etcd(file) => file.remarks(),
         }
     }
 
@@ -52,8 +52,8 @@ impl<F: Read + Seek> BackupFile<F> {
         &mut self,
     ) -> Result<Option<Vec<EncodedSnapshotRow>>, BackupError> {
         match &mut self.0 {
-            BackupFormat::Legacy(file) => file.rows(),
-            BackupFormat::Etcd(file) => file.rows(),
+            BackupReaderByFormat::Legacy(file) => file.rows(),
+            BackupReaderByFormat::Etcd(file) => file.rows(),
         }
     }
 
@@ -63,8 +63,8 @@ impl<F: Read + Seek> BackupFile<F> {
     /// Fails in the same cases as [`BackupFile::open`].
     pub fn status(self) -> Result<BackupStatus, BackupError> {
         match self.0 {
-            BackupFormat::Legacy(file) => file.status(),
-            BackupFormat::Etcd(file) => file.status(),
+            BackupReaderByFormat::Legacy(file) => file.status(),
+            BackupReaderByFormat::Etcd(file) => file.status(),
         }
     }
 }

@@ -7,7 +7,7 @@ use gatehouse_judge::record::{Compare, Op, Operand};
 
 /// The kind of a generated key-value call.
 #[derive(Clone, Copy, Debug)]
-pub(in crate::fuzz) enum DataCallKind {
+pub(in crate::fuzz) enum KeyValueCallKind {
     Put,
     Get,
     SerializableGet,
@@ -18,14 +18,14 @@ pub(in crate::fuzz) enum DataCallKind {
 }
 
 /// Relative weight of each kind of call.
-const KIND_WEIGHTS: [(u64, DataCallKind); 7] = [
-    (6, DataCallKind::Put),
-    (5, DataCallKind::Get),
-    (3, DataCallKind::SerializableGet),
-    (1, DataCallKind::GetAtRevision),
-    (1, DataCallKind::StreamedGet),
-    (1, DataCallKind::Delete),
-    (3, DataCallKind::Txn),
+const KIND_WEIGHTS: [(u64, KeyValueCallKind); 7] = [
+    (6, KeyValueCallKind::Put),
+    (5, KeyValueCallKind::Get),
+    (3, KeyValueCallKind::SerializableGet),
+    (1, KeyValueCallKind::GetAtRevision),
+    (1, KeyValueCallKind::StreamedGet),
+    (1, KeyValueCallKind::Delete),
+    (3, KeyValueCallKind::Txn),
 ];
 
 /// Maximum nesting depth of transactions, counting the outermost.
@@ -33,14 +33,14 @@ const DEPTH_MAX: u64 = 3;
 
 /// Generator of random key-value calls. Each generator picks a random subset of the kinds of calls when it is created,
 /// and produces only those kinds.
-pub(in crate::fuzz) struct DataCallGenerator {
-    kinds: WeightedChoices<DataCallKind>,
+pub(in crate::fuzz) struct KeyValueCallGenerator {
+    kinds: WeightedChoices<KeyValueCallKind>,
     value_counter: u64,
 }
 
-impl DataCallGenerator {
-    pub(in crate::fuzz) fn new(rng: &mut Rng) -> DataCallGenerator {
-        DataCallGenerator {
+impl KeyValueCallGenerator {
+    pub(in crate::fuzz) fn new(rng: &mut Rng) -> KeyValueCallGenerator {
+        KeyValueCallGenerator {
             kinds: WeightedChoices::random_subset(&KIND_WEIGHTS, rng),
             value_counter: 0,
         }
@@ -49,17 +49,17 @@ impl DataCallGenerator {
     /// Generates one random call.
     pub(in crate::fuzz) fn generate(&mut self, rng: &mut Rng) -> Op {
         match self.kinds.choose(rng) {
-            DataCallKind::Put => self.put(rng),
-            DataCallKind::Get => get(rng, false, 0, false),
-            DataCallKind::SerializableGet => get(rng, true, 0, false),
-            DataCallKind::StreamedGet => get(rng, false, 0, true),
+            KeyValueCallKind::Put => self.put(rng),
+            KeyValueCallKind::Get => get(rng, false, 0, false),
+            KeyValueCallKind::SerializableGet => get(rng, true, 0, false),
+            KeyValueCallKind::StreamedGet => get(rng, false, 0, true),
             // The revision may be before the first write, within the history, or in the future.
-            DataCallKind::GetAtRevision => {
+            KeyValueCallKind::GetAtRevision => {
                 let revision = rng.between_i64(1, 25);
                 get(rng, false, revision, false)
             }
-            DataCallKind::Delete => delete(rng),
-            DataCallKind::Txn => self.txn(rng, DEPTH_MAX),
+            KeyValueCallKind::Delete => delete(rng),
+            KeyValueCallKind::Txn => self.txn(rng, DEPTH_MAX),
         }
     }
 

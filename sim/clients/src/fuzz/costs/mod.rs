@@ -26,7 +26,7 @@ const MODERATE_SHARE: f64 = 0.1;
 
 /// Decides at random whether to generate a plan that is dedicated to testing a cluster with a slow network, slow disks
 /// or slow CPUs. Always returns `false` for the `jwt` and `v2` fuzzing profiles.
-pub(super) fn is_cost_plan(profile: FuzzProfile, rng: &mut Rng) -> bool {
+pub(super) fn is_slow_cluster_plan(profile: FuzzProfile, rng: &mut Rng) -> bool {
     rng.chance(COST_PLAN_SHARE) && !matches!(profile, FuzzProfile::Jwt | FuzzProfile::V2)
 }
 

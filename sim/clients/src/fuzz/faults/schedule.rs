@@ -22,7 +22,7 @@ const LONGEST_MS: [u64; 3] = [300, 1_500, 4_000];
 const ALL_DOWN_MS_MAX: u64 = 700;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum FaultChoice {
+enum GeneratedFaultKind {
     Kill,
     KillAll,
     Pause,
@@ -43,39 +43,44 @@ enum FaultChoice {
     DiskRot,
 }
 
-const CRASHES: [(u64, FaultChoice); 3] = [
-    (4, FaultChoice::Kill),
-    (1, FaultChoice::KillAll),
-    (4, FaultChoice::PowerCut),
+const CRASHES: [(u64, GeneratedFaultKind); 3] = [
+    (4, GeneratedFaultKind::Kill),
+    (1, GeneratedFaultKind::KillAll),
+    (4, GeneratedFaultKind::PowerCut),
 ];
 
-const NETWORK: [(u64, FaultChoice); 8] = [
-    (2, FaultChoice::Pause),
-    (4, FaultChoice::CutOff),
-    (3, FaultChoice::CutPeers),
-    (2, FaultChoice::Isolate),
-    (3, FaultChoice::Partition),
-    (2, FaultChoice::SlowLink),
-    (1, FaultChoice::Latency),
-    (1, FaultChoice::Loss),
+const NETWORK: [(u64, GeneratedFaultKind); 8] = [
+    (2, GeneratedFaultKind::Pause),
+    (4, GeneratedFaultKind::CutOff),
+    (3, GeneratedFaultKind::CutPeers),
+    (2, GeneratedFaultKind::Isolate),
+    (3, GeneratedFaultKind::Partition),
+    (2, GeneratedFaultKind::SlowLink),
+    (1, GeneratedFaultKind::Latency),
+    (1, GeneratedFaultKind::Loss),
 ];
 
-const DISKS: [(u64, FaultChoice); 5] = [
-    (3, FaultChoice::DiskError),
-    (2, FaultChoice::DiskFull),
-    (2, FaultChoice::DiskStall),
-    (2, FaultChoice::DiskSlow),
-    (2, FaultChoice::DiskRot),
+const DISKS: [(u64, GeneratedFaultKind); 5] = [
+    (3, GeneratedFaultKind::DiskError),
+    (2, GeneratedFaultKind::DiskFull),
+    (2, GeneratedFaultKind::DiskStall),
+    (2, GeneratedFaultKind::DiskSlow),
+    (2, GeneratedFaultKind::DiskRot),
 ];
 
-const CLOCKS: [(u64, FaultChoice); 2] = [(1, FaultChoice::ClockDrift), (1, FaultChoice::ClockJump)];
+const CLOCKS: [(u64, GeneratedFaultKind); 2] = [
+    (1, GeneratedFaultKind::ClockDrift),
+    (1, GeneratedFaultKind::ClockJump),
+];
 
 /// The clock faults, each with a higher weight than usual, so that they are chosen more often. The `jwt` fuzzing
 /// profile uses these weights, because the expiry of a JWT depends on the members' clocks.
-const FREQUENT_CLOCK_FAULTS: [(u64, FaultChoice); 2] =
-    [(6, FaultChoice::ClockDrift), (14, FaultChoice::ClockJump)];
+const FREQUENT_CLOCK_FAULTS: [(u64, GeneratedFaultKind); 2] = [
+    (6, GeneratedFaultKind::ClockDrift),
+    (14, GeneratedFaultKind::ClockJump),
+];
 
-fn fault_choices(profile: FuzzProfile, rng: &mut Rng) -> WeightedChoices<FaultChoice> {
+fn fault_choices(profile: FuzzProfile, rng: &mut Rng) -> WeightedChoices<GeneratedFaultKind> {
     let all = match profile {
         FuzzProfile::Default => [&CRASHES[..], &NETWORK, &DISKS, &CLOCKS].concat(),
         FuzzProfile::Auth | FuzzProfile::V2 => [&CRASHES[..1], &NETWORK, &CLOCKS].concat(),
@@ -97,19 +102,19 @@ pub(in crate::fuzz) fn generate(
     let mut may_rot = (cluster.members - 1) / 2;
     for _ in 0..rng.between(min_faults, 5) {
         let kind = choices.choose(rng);
-        if kind == FaultChoice::DiskRot {
+        if kind == GeneratedFaultKind::DiskRot {
             if may_rot == 0 {
                 continue;
             }
             may_rot -= 1;
         }
         let mut when = random_timing(rng);
-        if kind == FaultChoice::KillAll || cluster.members == 1 {
+        if kind == GeneratedFaultKind::KillAll || cluster.members == 1 {
             // No member serves during this fault. Keep it short, because clients give up after retrying for about a
             // second.
             when.for_ms = Some(exactly(rng.between(20, ALL_DOWN_MS_MAX)));
         }
-        if kind == FaultChoice::KillAll {
+        if kind == GeneratedFaultKind::KillAll {
             faults.extend((1..=cluster.members).map(|member| Fault {
                 kind: FaultKind::Kill {
                     member: MemberSelector::One(member),
@@ -163,18 +168,18 @@ fn random_groups(cluster: &ClusterSpec, rng: &mut Rng) -> Option<(Vec<u64>, Vec<
     (!b.is_empty()).then_some((a, b))
 }
 
-fn generate_fault(kind: FaultChoice, cluster: &ClusterSpec, rng: &mut Rng) -> FaultKind {
+fn generate_fault(kind: GeneratedFaultKind, cluster: &ClusterSpec, rng: &mut Rng) -> FaultKind {
     let member = random_target(cluster, rng);
     match kind {
-        FaultChoice::Kill | FaultChoice::KillAll => FaultKind::Kill { member },
-        FaultChoice::Pause => FaultKind::Pause { member },
-        FaultChoice::CutOff => FaultKind::CutOff {
+        GeneratedFaultKind::Kill | GeneratedFaultKind::KillAll => FaultKind::Kill { member },
+        GeneratedFaultKind::Pause => FaultKind::Pause { member },
+        GeneratedFaultKind::CutOff => FaultKind::CutOff {
             member,
             direction: direction(rng),
         },
-        FaultChoice::CutPeers => FaultKind::CutPeers { member: LEADER },
-        FaultChoice::Isolate => FaultKind::Isolate { member },
-        FaultChoice::Partition => match random_groups(cluster, rng) {
+        GeneratedFaultKind::CutPeers => FaultKind::CutPeers { member: LEADER },
+        GeneratedFaultKind::Isolate => FaultKind::Isolate { member },
+        GeneratedFaultKind::Partition => match random_groups(cluster, rng) {
             Some((a, b)) => FaultKind::Partition {
                 a,
                 b,
@@ -182,7 +187,7 @@ fn generate_fault(kind: FaultChoice, cluster: &ClusterSpec, rng: &mut Rng) -> Fa
             },
             None => FaultKind::Isolate { member },
         },
-        FaultChoice::SlowLink => match random_groups(cluster, rng) {
+        GeneratedFaultKind::SlowLink => match random_groups(cluster, rng) {
             Some((a, b)) => FaultKind::SlowLink {
                 a,
                 b,
@@ -191,30 +196,34 @@ fn generate_fault(kind: FaultChoice, cluster: &ClusterSpec, rng: &mut Rng) -> Fa
             },
             None => FaultKind::Pause { member },
         },
-        FaultChoice::Latency => FaultKind::Latency {
+        GeneratedFaultKind::Latency => FaultKind::Latency {
             ms: RandomRange { low: 1, high: 150 },
         },
-        FaultChoice::Loss => FaultKind::Loss { rate: 0.2 },
-        FaultChoice::ClockDrift => FaultKind::ClockDrift {
+        GeneratedFaultKind::Loss => FaultKind::Loss { rate: 0.2 },
+        GeneratedFaultKind::ClockDrift => FaultKind::ClockDrift {
             member,
             ppm: drift(rng),
         },
-        FaultChoice::ClockJump => {
+        GeneratedFaultKind::ClockJump => {
             let ms = rng.between_i64(0, 7_200_000) - 3_600_000;
             FaultKind::ClockJump { member, ms }
         }
-        FaultChoice::PowerCut
-        | FaultChoice::DiskError
-        | FaultChoice::DiskFull
-        | FaultChoice::DiskStall
-        | FaultChoice::DiskSlow
-        | FaultChoice::DiskRot => generate_disk_fault(kind, member, rng),
+        GeneratedFaultKind::PowerCut
+        | GeneratedFaultKind::DiskError
+        | GeneratedFaultKind::DiskFull
+        | GeneratedFaultKind::DiskStall
+        | GeneratedFaultKind::DiskSlow
+        | GeneratedFaultKind::DiskRot => generate_disk_fault(kind, member, rng),
     }
 }
 
-fn generate_disk_fault(kind: FaultChoice, member: MemberSelector, rng: &mut Rng) -> FaultKind {
+fn generate_disk_fault(
+    kind: GeneratedFaultKind,
+    member: MemberSelector,
+    rng: &mut Rng,
+) -> FaultKind {
     match kind {
-        FaultChoice::DiskError => {
+        GeneratedFaultKind::DiskError => {
             let operation = if rng.chance(0.5) {
                 DiskOperation::Write
             } else {
@@ -227,16 +236,16 @@ fn generate_disk_fault(kind: FaultChoice, member: MemberSelector, rng: &mut Rng)
                 next: few.then(|| rng.between(1, 5)),
             }
         }
-        FaultChoice::DiskFull => FaultKind::DiskFull {
+        GeneratedFaultKind::DiskFull => FaultKind::DiskFull {
             member,
             room: exactly(4_096 * rng.between(0, 16)),
         },
-        FaultChoice::DiskStall => FaultKind::DiskStall { member },
-        FaultChoice::DiskSlow => FaultKind::DiskSlow {
+        GeneratedFaultKind::DiskStall => FaultKind::DiskStall { member },
+        GeneratedFaultKind::DiskSlow => FaultKind::DiskSlow {
             member,
             ms: exactly(rng.between(5, 500)),
         },
-        FaultChoice::DiskRot => FaultKind::DiskRot {
+        GeneratedFaultKind::DiskRot => FaultKind::DiskRot {
             member,
             bytes: rng.between(1, 20),
             running: rng.chance(0.4),

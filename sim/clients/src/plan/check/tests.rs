@@ -43,7 +43,7 @@ fn assert_errors(rows: &[(&str, &str, &str)]) {
 }
 
 #[test]
-fn invalid_member_number_error_names_the_step_field_that_holds_it() {
+fn error_for_an_unknown_member_number_names_the_offending_field() {
     assert_errors(&[
         (
             "do = \"put\", key = \"k\", value = \"v\"",
@@ -130,7 +130,7 @@ fn out_of_range_values_are_rejected_with_the_field_name() {
 }
 
 #[test]
-fn invalid_drift_version_snapshot_and_token_settings_are_rejected() {
+fn invalid_cluster_and_token_settings_are_rejected() {
     assert_errors(&[
         (
             "members = 3",
@@ -176,7 +176,7 @@ fn invalid_drift_version_snapshot_and_token_settings_are_rejected() {
 }
 
 #[test]
-fn steps_that_misuse_step_labels_auth_tokens_or_users_are_rejected() {
+fn steps_with_invalid_references_or_conflicting_options_are_rejected() {
     assert_errors(&[
         (
             "wait_for = \"in\"",
@@ -388,7 +388,7 @@ fn invalid_disk_faults_are_rejected() {
 }
 
 #[test]
-fn plan_expecting_an_unknown_coverage_point_or_delay_window_is_rejected() {
+fn unknown_name_in_expected_coverage_points_is_rejected() {
     let known = format!("{BASE}[expect.marks]\ncommit-to-publish = 1\ntoken-waited = 1\n");
     assert_eq!(toml::from_str::<Plan>(&known).unwrap().check(), Ok(()));
     let message = validation_error(&format!("{BASE}[expect.marks]\ntoken-wait = 1\n"));
@@ -398,7 +398,7 @@ fn plan_expecting_an_unknown_coverage_point_or_delay_window_is_rejected() {
 }
 
 #[test]
-fn token_settings_for_the_checker_include_the_largest_clock_drift() {
+fn checker_is_given_the_largest_clock_drift_in_the_plan() {
     let drift = |text: &str| {
         let plan: Plan = toml::from_str(text).unwrap();
         plan.check().unwrap();
@@ -421,7 +421,7 @@ fn parse_error_names_line_column_and_field() {
 }
 
 #[test]
-fn invalid_clock_drift_token_limit_client_count_or_bug_name_is_rejected() {
+fn invalid_cluster_token_client_and_bug_settings_are_rejected() {
     assert_errors(&[
         (
             "members = 3",

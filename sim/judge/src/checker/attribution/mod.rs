@@ -21,7 +21,7 @@ use reasons::ViolationReason;
 /// Two results for the same call: whether the reference model accepts or rejects the call, and what the cluster
 /// actually did.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct DecisionComparison {
+pub(crate) struct ExpectedAndActualDecision {
     /// Log index at which the call was accepted or rejected. This is the index of the call's log entry. If the call has
     /// no log entry, it is the log index of the state from which the member answered the call.
     pub(crate) index: u64,
@@ -37,9 +37,9 @@ pub(crate) fn wrong_decision(
     pass: &ReplayState<'_>,
     call: &ClientCall<'_>,
     detected_at: EventPosition,
-    decision: DecisionComparison,
+    decision: ExpectedAndActualDecision,
 ) -> PropertyViolation {
-    let DecisionComparison {
+    let ExpectedAndActualDecision {
         index,
         from_view,
         expected,
@@ -144,9 +144,9 @@ pub(crate) fn outdated_read(
 fn wrongly_allowed(
     pass: &ReplayState<'_>,
     call: &ClientCall<'_>,
-    decision: DecisionComparison,
+    decision: ExpectedAndActualDecision,
 ) -> (&'static str, ViolationReason) {
-    let DecisionComparison {
+    let ExpectedAndActualDecision {
         index, from_view, ..
     } = decision;
     let low = pass.evidence.bounds.of_call(call.number).low;
@@ -227,9 +227,9 @@ fn wrongly_refused(
 fn other_wrong_decision(
     pass: &ReplayState<'_>,
     call: &ClientCall<'_>,
-    decision: DecisionComparison,
+    decision: ExpectedAndActualDecision,
 ) -> (&'static str, ViolationReason) {
-    let DecisionComparison {
+    let ExpectedAndActualDecision {
         index,
         expected,
         reported,

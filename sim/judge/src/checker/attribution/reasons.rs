@@ -3,7 +3,7 @@
 
 use crate::checker::evidence::{ClientCall, describe};
 use crate::checker::pass::{AuthChange, ReplayState};
-use crate::model::InvalidationCause;
+use crate::model::TokenInvalidationCause;
 use crate::record::Op;
 use crate::words;
 
@@ -94,7 +94,7 @@ fn expired_or_evicted(pass: &ReplayState<'_>, login: u64) -> Option<(String, Opt
     let token = pass.model.token(login)?;
     let end = token.invalidation?;
     match end.cause {
-        InvalidationCause::Expired => {
+        TokenInvalidationCause::Expired => {
             let last = token.refreshed_at;
             let text = format!(
                 "had expired at index {}, unused since index {last}",
@@ -102,12 +102,12 @@ fn expired_or_evicted(pass: &ReplayState<'_>, login: u64) -> Option<(String, Opt
             );
             Some((text, None))
         }
-        InvalidationCause::Evicted(other) => {
+        TokenInvalidationCause::Evicted(other) => {
             let later = describe::call(pass.evidence.run.call(other));
             let text = format!("had been evicted by {later} at index {}", end.index);
             Some((text, Some(other)))
         }
-        InvalidationCause::EpochChanged => None,
+        TokenInvalidationCause::EpochChanged => None,
     }
 }
 

@@ -7,7 +7,7 @@ use crate::record::{GrantKind, Op};
 
 /// One access that a call needs permission for: either a read or a write of one key range.
 #[derive(Clone, Debug)]
-pub(crate) struct RequiredAccess {
+pub(crate) struct RequiredKeyAccess {
     pub(crate) key_range: KeyRange,
     pub(crate) to_write: bool,
     /// Whether the operation that needs this access is inside a nested transaction.
@@ -15,15 +15,15 @@ pub(crate) struct RequiredAccess {
 }
 
 /// Returns the key ranges that `op` needs permission to read or write. The list is empty if `op` touches no keys.
-pub(crate) fn of(op: &Op) -> Vec<RequiredAccess> {
+pub(crate) fn of(op: &Op) -> Vec<RequiredKeyAccess> {
     let mut needs = Vec::new();
     collect(op, 0, &mut needs);
     needs
 }
 
-fn collect(op: &Op, depth: u32, needs: &mut Vec<RequiredAccess>) {
+fn collect(op: &Op, depth: u32, needs: &mut Vec<RequiredKeyAccess>) {
     let mut add = |key: &str, range_end: &str, to_write| {
-        needs.push(RequiredAccess {
+        needs.push(RequiredKeyAccess {
             key_range: KeyRange::new(key, range_end),
             to_write,
             is_nested: depth > 1,
@@ -58,7 +58,7 @@ fn collect(op: &Op, depth: u32, needs: &mut Vec<RequiredAccess>) {
             failure,
         } => {
             for compare in compare {
-                needs.push(RequiredAccess {
+                needs.push(RequiredKeyAccess {
                     key_range: KeyRange::new(&compare.key, compare.range_end()),
                     to_write: false,
                     is_nested: depth > 0,
@@ -74,8 +74,8 @@ fn collect(op: &Op, depth: u32, needs: &mut Vec<RequiredAccess>) {
 
 /// Returns the key accesses that `op` requires and that `user` has no permission for. Each access is a read or a write
 /// of one key range.
-pub(crate) fn lacking(accounts: &AuthAccounts, user: &str, op: &Op) -> Vec<RequiredAccess> {
-    let lacks = |need: &RequiredAccess| !accounts.allows(user, need.to_write, &need.key_range);
+pub(crate) fn lacking(accounts: &AuthAccounts, user: &str, op: &Op) -> Vec<RequiredKeyAccess> {
+    let lacks = |need: &RequiredKeyAccess| !accounts.allows(user, need.to_write, &need.key_range);
     of(op).into_iter().filter(lacks).collect()
 }
 
@@ -87,7 +87,7 @@ pub(crate) fn lacking(accounts: &AuthAccounts, user: &str, op: &Op) -> Vec<Requi
 /// nested transactions.
 pub(crate) fn is_missing_at_boundary(accounts: &AuthAccounts, user: &str, op: &Op) -> bool {
     let lacking = lacking(accounts, user, op);
-    let at_boundary = |need: &RequiredAccess| {
+    let at_boundary = |need: &RequiredKeyAccess| {
         let held = granted_ranges(accounts, user, need.to_write);
         !need.is_nested && held.iter().any(|held| held.touches(&need.key_range))
     };

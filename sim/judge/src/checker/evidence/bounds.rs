@@ -3,7 +3,7 @@
 
 use super::describe;
 use super::log::AgreedLog;
-use super::run::{ClientCall, RunCalls};
+use super::run::{ClientCall, ClientCallTable};
 use crate::checker::findings::CheckFindings;
 use crate::dense_map::DenseMap;
 use crate::record::{History, Op, Outcome, What};
@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 /// The lowest and highest raft log indices whose state one call may have seen. There are several lower bounds, because
 /// they depend on the kind of call.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct CallIndexBounds {
+pub(crate) struct CallLogIndexBounds {
     /// Lowest log index whose state this call may see if the call is linearizable. This is the highest log index among
     /// the calls that had returned before this call was sent.
     pub(crate) low: u64,
@@ -33,7 +33,7 @@ pub(crate) struct CallIndexBounds {
 /// A linearizable read that returned stale data. The read did not see the effect of a call that had returned before the
 /// read was sent.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct OutdatedRead {
+pub(crate) struct StaleLinearizableRead {
     /// Call number of an earlier call whose effect the read should have seen but did not see.
     pub(crate) unseen: u64,
     /// Log index of the state from which the read was answered.
@@ -45,17 +45,17 @@ pub(crate) struct OutdatedRead {
 ///
 /// The struct also lists the stale linearizable reads, which were served from a log index below their range.
 #[derive(Debug, Default)]
-pub(crate) struct RealTimeBounds {
-    windows: DenseMap<CallIndexBounds>,
+pub(crate) struct LogIndexBoundsByCall {
+    windows: DenseMap<CallLogIndexBounds>,
     /// Linearizable reads that were answered from a stale state, by call number. Each of them is a violation. The
     /// replay of the raft log later determines which correctness property it violates.
-    pub(crate) outdated_reads: BTreeMap<u64, OutdatedRead>,
+    pub(crate) outdated_reads: BTreeMap<u64, StaleLinearizableRead>,
 }
 
 /// A call's position in the linearization order. A call that has a log entry is positioned at that entry, whose log
 /// index is `index`. A read has no log entry, and is positioned just after the entry at `index`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct LogPosition {
+pub(crate) struct LinearizationPoint {
     pub(crate) index: u64,
     after: bool,
 }
@@ -63,10 +63,10 @@ pub(crate) struct LogPosition {
 /// The highest log indices that have been applied, served and acknowledged up to some point of a history. The checker
 /// updates them event by event, while it computes which log indices each call may have seen.
 #[derive(Default)]
-struct BoundsScanState {
+struct HighestLogIndicesSoFar {
     /// The call that is latest in the linearization order among the calls that have returned so far. The tuple holds
     /// the call's position in this order and its call number.
-    answered: Option<(LogPosition, u64)>,
+    answered: Option<(LinearizationPoint, u64)>,
     /// Highest index that any member has applied.
     applied: u64,
     /// Applied index of each member.
@@ -78,19 +78,19 @@ struct BoundsScanState {
     joined_at: BTreeMap<u64, u64>,
 }
 
-impl RealTimeBounds {
+impl LogIndexBoundsByCall {
     /// Scans the history and computes, for each call, the range of log indices whose state the call may have seen.
     ///
     /// The scan also reports a violation if the log order contradicts real time. This happens if a call is sent after
     /// another call has returned, but comes before that call in the log.
     pub(crate) fn sweep(
         history: &History,
-        run: &RunCalls<'_>,
+        run: &ClientCallTable<'_>,
         log: &AgreedLog<'_>,
         findings: &mut CheckFindings,
-    ) -> RealTimeBounds {
-        let mut bounds = RealTimeBounds::default();
-        let mut progress = BoundsScanState::default();
+    ) -> LogIndexBoundsByCall {
+        let mut bounds = LogIndexBoundsByCall::default();
+        let mut progress = HighestLogIndicesSoFar::default();
         for event in &history.events {
             match &event.what {
                 What::Invoke { call, .. } => {
@@ -127,7 +127,7 @@ impl RealTimeBounds {
     }
 
     /// Returns the lowest and highest log indices whose state a call may have seen. `call` is the call's number.
-    pub(crate) fn of_call(&self, call: u64) -> CallIndexBounds {
+    pub(crate) fn of_call(&self, call: u64) -> CallLogIndexBounds {
         self.windows.get(&call).copied().unwrap_or_default()
     }
 
@@ -135,12 +135,12 @@ impl RealTimeBounds {
         &mut self,
         call: &ClientCall<'_>,
         log: &AgreedLog<'_>,
-        progress: &BoundsScanState,
+        progress: &HighestLogIndicesSoFar,
         findings: &mut CheckFindings,
     ) {
         let low = progress.acknowledged();
         let own = progress.applied_by.get(&call.member).copied().unwrap_or(0);
-        let window = CallIndexBounds {
+        let window = CallLogIndexBounds {
             low,
             local_low: low.min(own),
             floor: progress.served_by.get(&call.member).copied().unwrap_or(0),
@@ -157,7 +157,7 @@ impl RealTimeBounds {
         if position.after {
             let index = position.index;
             self.outdated_reads
-                .insert(call.number, OutdatedRead { unseen, index });
+                .insert(call.number, StaleLinearizableRead { unseen, index });
             return;
         }
         let event = log
@@ -173,7 +173,7 @@ impl RealTimeBounds {
     }
 }
 
-impl BoundsScanState {
+impl HighestLogIndicesSoFar {
     /// Returns the highest log index that has been acknowledged to a client so far. This is the highest log index among
     /// the calls that have returned.
     fn acknowledged(&self) -> u64 {
@@ -220,11 +220,14 @@ fn revealed_index(call: &ClientCall<'_>, log: &AgreedLog<'_>) -> u64 {
 
 /// Returns the call's position in the linearization order, which follows from its log index. Returns `None` if the call
 /// has no log index, or if the call need not be linearizable.
-pub(crate) fn log_position(call: &ClientCall<'_>, log: &AgreedLog<'_>) -> Option<LogPosition> {
+pub(crate) fn log_position(
+    call: &ClientCall<'_>,
+    log: &AgreedLog<'_>,
+) -> Option<LinearizationPoint> {
     if let Some(entry) = log.deciding_entry(call.number) {
         let is_login = matches!(call.op, Op::Login { .. });
         let index = entry.applied.index;
-        return (!is_login || entry.is_ok()).then_some(LogPosition {
+        return (!is_login || entry.is_ok()).then_some(LinearizationPoint {
             index,
             after: false,
         });
@@ -239,5 +242,5 @@ pub(crate) fn log_position(call: &ClientCall<'_>, log: &AgreedLog<'_>) -> Option
             .is_some_and(|entry| entry.applied.auth_enabled),
         _ => call.is_serializable(),
     };
-    (call.reveals_state() && !is_local).then_some(LogPosition { index, after: true })
+    (call.reveals_state() && !is_local).then_some(LinearizationPoint { index, after: true })
 }

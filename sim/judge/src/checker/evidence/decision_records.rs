@@ -3,7 +3,7 @@
 
 use super::describe;
 use super::log::AgreedLog;
-use super::run::{ClientCall, RunCalls};
+use super::run::{ClientCall, ClientCallTable};
 use crate::checker::findings::CheckFindings;
 use crate::record::Op;
 
@@ -17,7 +17,7 @@ const EVALUATIONS_MAX: u64 = 8;
 /// must have recorded the state from which it served the call.
 ///
 /// The function also checks that no member evaluated a call more than `EVALUATIONS_MAX` times.
-pub(crate) fn check(run: &RunCalls<'_>, log: &AgreedLog<'_>, findings: &mut CheckFindings) {
+pub(crate) fn check(run: &ClientCallTable<'_>, log: &AgreedLog<'_>, findings: &mut CheckFindings) {
     for call in run.calls.values() {
         if call.evaluations > EVALUATIONS_MAX {
             let sentence = format!(

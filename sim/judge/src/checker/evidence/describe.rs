@@ -1,6 +1,6 @@
 //! Formats calls and times for violation messages.
 
-use super::run::{ClientCall, EventPosition, RunCalls};
+use super::run::{ClientCall, ClientCallTable, EventPosition};
 use crate::record::{Op, Outcome};
 use crate::words;
 
@@ -17,7 +17,11 @@ pub(crate) enum ViolationKind {
 
 /// Formats the short summary that starts a violation message, such as `n3 rejected alice's valid token`. It contains no
 /// log indices or call numbers.
-fn headline(run: &RunCalls<'_>, call: &ClientCall<'_>, violation_kind: ViolationKind) -> String {
+fn headline(
+    run: &ClientCallTable<'_>,
+    call: &ClientCall<'_>,
+    violation_kind: ViolationKind,
+) -> String {
     let user = match call.op {
         Op::Login { user, .. } => user,
         _ => run.user_of(call),
@@ -47,7 +51,7 @@ fn headline(run: &RunCalls<'_>, call: &ClientCall<'_>, violation_kind: Violation
 /// Formats the start of a violation message. The text consists of a short summary of the violation, a colon, and a
 /// description of the call `affected`.
 pub(crate) fn headline_with_call(
-    run: &RunCalls<'_>,
+    run: &ClientCallTable<'_>,
     affected: &ClientCall<'_>,
     kind: ViolationKind,
 ) -> String {

@@ -4,7 +4,7 @@
 //! states after it are unknown. A member that skips an entry or applies it twice violates P11.
 
 use super::describe;
-use super::run::{EventPosition, RunCalls};
+use super::run::{ClientCallTable, EventPosition};
 use crate::checker::findings::CheckFindings;
 use crate::dense_map::DenseMap;
 use crate::record::{Applied, Event, History, Installed, Op, What};
@@ -67,14 +67,14 @@ impl<'h> AgreedLog<'h> {
     /// if members disagree about an entry, if an entry is missing, or if an entry is applied twice.
     pub(crate) fn merge(
         history: &'h History,
-        run: &RunCalls<'h>,
+        run: &ClientCallTable<'h>,
         findings: &mut CheckFindings,
     ) -> AgreedLog<'h> {
         let mut log = AgreedLog {
             end: u64::MAX,
             ..AgreedLog::default()
         };
-        let mut members = MemberProgress::default();
+        let mut members = ApplyOrderChecker::default();
         for (event, Event { at_us, what }) in history.events.iter().enumerate() {
             let position = EventPosition {
                 event,
@@ -130,7 +130,7 @@ impl<'h> AgreedLog<'h> {
         &mut self,
         position: EventPosition,
         applied: &'h Applied,
-        run: &RunCalls<'h>,
+        run: &ClientCallTable<'h>,
         findings: &mut CheckFindings,
     ) {
         if let Some(first) = self.entries.get(&applied.index) {
@@ -179,7 +179,7 @@ impl<'h> AgreedLog<'h> {
         &mut self,
         position: EventPosition,
         applied: &Applied,
-        run: &RunCalls<'h>,
+        run: &ClientCallTable<'h>,
         findings: &mut CheckFindings,
     ) -> Option<u64> {
         let Applied {
@@ -243,7 +243,7 @@ impl<'h> AgreedLog<'h> {
 
     /// Checks that each call takes effect at most once. This must hold even if the call was proposed to raft several
     /// times under different request ids.
-    fn check_at_most_once(&self, run: &RunCalls<'_>, findings: &mut CheckFindings) {
+    fn check_at_most_once(&self, run: &ClientCallTable<'_>, findings: &mut CheckFindings) {
         for (call, indices) in &self.repeated {
             let entries = indices.iter().map(|index| &self.entries[index]);
             let mut effects = entries.filter(|entry| entry.is_ok());
@@ -263,14 +263,14 @@ impl<'h> AgreedLog<'h> {
 /// Checks that each member applies the log entries in order, without skipping or repeating one. To do so, it tracks
 /// each member's applied index.
 #[derive(Debug, Default)]
-struct MemberProgress {
+struct ApplyOrderChecker {
     applied: BTreeMap<u64, u64>,
     /// Applied index at which the cluster began. Each member has an applied index on disk when it starts for the first
     /// time, and this is the lowest of those values.
     first_start: Option<u64>,
 }
 
-impl MemberProgress {
+impl ApplyOrderChecker {
     fn start(&mut self, member: u64, index: u64) {
         if self.applied.insert(member, index).is_none() {
             self.first_start = Some(self.first_start.map_or(index, |first| first.min(index)));

@@ -15,9 +15,9 @@ mod snapshots;
 mod stalls;
 
 pub(crate) use applied_indices::AppliedIndices;
-pub(crate) use bounds::{CallIndexBounds, RealTimeBounds, log_position};
+pub(crate) use bounds::{CallLogIndexBounds, LogIndexBoundsByCall, log_position};
 pub(crate) use log::{AgreedLog, AgreedLogEntry, INTERNAL_KINDS};
-pub(crate) use run::{ClientCall, EventPosition, RunCalls};
+pub(crate) use run::{ClientCall, ClientCallTable, EventPosition};
 
 use crate::checker::findings::CheckFindings;
 use crate::clocks::MemberClocks;
@@ -30,9 +30,9 @@ use crate::record::{History, Op, TokenRules};
 #[derive(Debug)]
 pub(crate) struct IndexedHistory<'h> {
     pub(crate) history: &'h History,
-    pub(crate) run: &'h RunCalls<'h>,
+    pub(crate) run: &'h ClientCallTable<'h>,
     pub(crate) log: AgreedLog<'h>,
-    pub(crate) bounds: RealTimeBounds,
+    pub(crate) bounds: LogIndexBoundsByCall,
     pub(crate) applied_indices: AppliedIndices,
     pub(crate) clocks: MemberClocks,
 }
@@ -42,11 +42,11 @@ impl<'h> IndexedHistory<'h> {
     /// reported to `findings`.
     pub(crate) fn gather(
         history: &'h History,
-        run: &'h RunCalls<'h>,
+        run: &'h ClientCallTable<'h>,
         findings: &mut CheckFindings,
     ) -> IndexedHistory<'h> {
         let log = AgreedLog::merge(history, run, findings);
-        let bounds = RealTimeBounds::sweep(history, run, &log, findings);
+        let bounds = LogIndexBoundsByCall::sweep(history, run, &log, findings);
         decision_records::check(run, &log, findings);
         probes::check(history, &log, findings);
         snapshots::check(history, &log, findings);

@@ -19,7 +19,7 @@ pub(crate) struct EventPosition {
 
 /// The member that answered a call from its own state, and the log index that this state had.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct ServedReadView {
+pub(crate) struct ServingMemberAndLogIndex {
     pub(crate) member: u64,
     pub(crate) index: u64,
     /// Applied index that the member had on disk when it last started.
@@ -48,7 +48,7 @@ pub(crate) struct ClientCall<'h> {
     pub(crate) returned: Option<(EventPosition, &'h Outcome)>,
     /// The member that evaluated this call against its own state, and the log index of that state. If the call was
     /// evaluated several times, this is the last evaluation. It is `None` if no member recorded an evaluation.
-    pub(crate) served: Option<ServedReadView>,
+    pub(crate) served: Option<ServingMemberAndLogIndex>,
     /// Number of times that a member evaluated this call against its own state. The number is above 1 if the member
     /// retried the call, for example.
     pub(crate) evaluations: u64,
@@ -155,7 +155,7 @@ impl ClientCall<'_> {
 /// All client calls of one history. The table also stores the raft proposals of these calls, and the JWTs and client
 /// certificates that the calls use.
 #[derive(Debug, Default)]
-pub(crate) struct RunCalls<'h> {
+pub(crate) struct ClientCallTable<'h> {
     pub(crate) calls: DenseMap<ClientCall<'h>>,
     /// The raft proposals, by request id. Each value holds the number of the call that was proposed, and the history
     /// event that records the proposal.
@@ -177,13 +177,13 @@ pub(crate) struct RunCalls<'h> {
 /// above every call number, so the ids never collide.
 const FIRST_CERTIFICATE_NUMBER: u64 = 1 << 62;
 
-impl<'h> RunCalls<'h> {
+impl<'h> ClientCallTable<'h> {
     /// Collects the calls of `history`.
     ///
     /// # Errors
     /// Returns a description of the first defect if the history is malformed or has no calls.
-    pub(crate) fn read(history: &'h History) -> Result<RunCalls<'h>, String> {
-        let mut run = RunCalls::default();
+    pub(crate) fn read(history: &'h History) -> Result<ClientCallTable<'h>, String> {
+        let mut run = ClientCallTable::default();
         let mut sequence = EventValidator::new(&history.header);
         for (number, event) in history.events.iter().enumerate() {
             sequence
@@ -313,7 +313,7 @@ impl<'h> RunCalls<'h> {
             if matches!(call.op, Op::Observe { .. }) && call.evaluations > 1 {
                 return;
             }
-            call.served = Some(ServedReadView {
+            call.served = Some(ServingMemberAndLogIndex {
                 member,
                 index,
                 start_index,

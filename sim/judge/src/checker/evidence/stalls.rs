@@ -4,7 +4,7 @@
 use super::applied_indices::AppliedIndices;
 use super::describe;
 use super::log::AgreedLog;
-use super::run::{EventPosition, RunCalls};
+use super::run::{ClientCallTable, EventPosition};
 use crate::checker::findings::CheckFindings;
 use crate::record::{Event, History, Op, What};
 use crate::words::seconds;
@@ -18,7 +18,7 @@ const CATCH_UP_LIMIT_US: u64 = 7_000_000;
 /// and all faults are healed, but it does not apply the entries that other members have applied.
 pub(super) fn check(
     history: &History,
-    run: &RunCalls<'_>,
+    run: &ClientCallTable<'_>,
     log: &AgreedLog<'_>,
     applied_indices: &AppliedIndices,
     findings: &mut CheckFindings,
@@ -89,7 +89,7 @@ fn stops_member(what: &str, member: u64) -> bool {
 }
 
 /// Returns the members that were removed. The cluster no longer replicates to them.
-fn removed(run: &RunCalls<'_>, log: &AgreedLog<'_>) -> BTreeSet<u64> {
+fn removed(run: &ClientCallTable<'_>, log: &AgreedLog<'_>) -> BTreeSet<u64> {
     let accepted = log.entries().filter(|entry| entry.is_ok());
     accepted
         .filter_map(|entry| match run.call(entry.call?).op {

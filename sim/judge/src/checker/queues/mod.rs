@@ -6,7 +6,7 @@
 //! resigned may proclaim a value. A client that gives up or is rejected must not leave its key behind, because that key
 //! would block all other waiters.
 
-use super::disturbances::{SLACK_US, UnstablePeriods};
+use super::disturbances::{ClusterInstabilityPeriods, SLACK_US};
 use super::evidence::{ClientCall, IndexedHistory, describe};
 use super::findings::CheckFindings;
 use super::pass::ReplayState;
@@ -54,7 +54,7 @@ impl LockQueueChecker {
         if calls.is_empty() {
             return checker;
         }
-        let disturbances = UnstablePeriods::of(evidence.history);
+        let disturbances = ClusterInstabilityPeriods::of(evidence.history);
         for call in calls {
             let Some((end, outcome)) = call.returned else {
                 continue;

@@ -5,7 +5,7 @@
 
 use super::step::{ModelDivergence, ReplayResult, report_unknown_decision};
 use crate::checker::evidence::describe::ViolationKind;
-use crate::checker::evidence::{AgreedLogEntry, CallIndexBounds, ClientCall, describe};
+use crate::checker::evidence::{AgreedLogEntry, CallLogIndexBounds, ClientCall, describe};
 use crate::checker::findings::CheckFindings;
 use crate::checker::pass::ReplayState;
 use crate::model::Refusal;
@@ -101,7 +101,7 @@ fn check_jwt_login(
     pass: &mut ReplayState<'_>,
     call: &ClientCall<'_>,
     index: u64,
-    window: CallIndexBounds,
+    window: CallLogIndexBounds,
     (user, password): (&str, &str),
 ) -> Option<LoginViolation> {
     let model = &mut pass.model;
@@ -128,7 +128,7 @@ fn check_retry(
     pass: &ReplayState<'_>,
     user: &str,
     index: u64,
-    window: CallIndexBounds,
+    window: CallLogIndexBounds,
 ) -> Option<LoginViolation> {
     let moved = pass.first_epoch_change(user, window.local_low, index);
     moved.is_none().then(|| {
@@ -145,7 +145,7 @@ fn check_rejected_password(
     user: &str,
     password: &str,
     index: u64,
-    window: CallIndexBounds,
+    window: CallLogIndexBounds,
 ) -> Option<LoginViolation> {
     let was_wrong = !pass.model.accounts().is_password(user, password)
         || pass.first_epoch_change(user, window.low, index).is_some();

@@ -9,7 +9,7 @@ mod logins;
 mod state_after;
 mod step;
 
-use super::attribution::{self, DecisionComparison, responses};
+use super::attribution::{self, ExpectedAndActualDecision, responses};
 use super::evidence::{AgreedLogEntry, ClientCall, IndexedHistory, describe};
 use super::findings::CheckFindings;
 use super::jwt_expiry;
@@ -165,7 +165,7 @@ impl<'e> LogReplayer<'_, 'e> {
             false => caller,
         };
         let expected = self.pass.model.apply(index, caller, call.op);
-        let decision = DecisionComparison {
+        let decision = ExpectedAndActualDecision {
             index,
             from_view: false,
             expected: expected.as_ref().map(|_| ()).map_err(|refusal| *refusal),

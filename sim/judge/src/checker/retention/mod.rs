@@ -3,7 +3,7 @@
 //! The cluster must not compact revisions that it has to retain. While it is stable, it must compact older revisions in
 //! time. The limits allow for clock drift, so they hold on any member's clock.
 
-use super::disturbances::{SLACK_US, UnstablePeriods};
+use super::disturbances::{ClusterInstabilityPeriods, SLACK_US};
 use super::evidence::{AgreedLogEntry, EventPosition, describe};
 use super::findings::{CheckFindings, PropertyViolation};
 use super::pass::ReplayState;
@@ -171,7 +171,7 @@ impl<'p, 'e> RevisionTimeline<'p, 'e> {
         // Allow slack twice: once to notice the revision and once to commit the compaction.
         let length_us = most_us.saturating_add(2 * SLACK_US);
         let history = self.pass.evidence.history;
-        let disturbances = UnstablePeriods::of(history);
+        let disturbances = ClusterInstabilityPeriods::of(history);
         self.written.iter().find_map(|(revision, entry)| {
             let due = revision.checked_sub(count).filter(|due| *due > 0)?;
             let due_us = disturbances.first_stable_for(entry.first_applied.at_us, length_us)?;

@@ -25,7 +25,7 @@ fn seen_by_clients(history: &History) -> History {
 
 /// Finishes the history in `script`, and returns it without the events that the members recorded. Only the clients'
 /// calls and the fault events remain.
-fn client_history(script: HistoryScript) -> History {
+fn client_history(script: TestHistoryBuilder) -> History {
     seen_by_clients(&script.history())
 }
 
@@ -40,8 +40,8 @@ fn assert_explains(history: &History, words: &[&str]) {
 }
 
 #[test]
-fn correct_history_passes_without_member_records() {
-    let (mut script, root) = HistoryScript::with_auth();
+fn correct_history_passes_when_it_contains_only_client_events() {
+    let (mut script, root) = TestHistoryBuilder::with_auth();
     let alice = script.log_in("alice", 2, "alice", "old");
     script.execute("alice", 2, Some(alice), put("/app/x", "1"));
     script.execute("root", 1, Some(root), change_password("alice", "new"));
@@ -52,8 +52,8 @@ fn correct_history_passes_without_member_records() {
 }
 
 #[test]
-fn token_accepted_after_a_password_change_violates_p6() {
-    let (mut script, root) = HistoryScript::with_auth();
+fn accepting_a_token_after_a_password_change_is_a_violation() {
+    let (mut script, root) = TestHistoryBuilder::with_auth();
     let alice = script.log_in("alice", 2, "alice", "old");
     let change = script.execute("root", 1, Some(root), change_password("alice", "new"));
     let write = script.force_allow("alice", 2, Some(alice), put("/app/x", "2"));
@@ -76,8 +76,8 @@ fn token_accepted_after_a_password_change_violates_p6() {
 }
 
 #[test]
-fn write_allowed_after_a_revocation_violates_p2() {
-    let (mut script, root) = HistoryScript::with_auth();
+fn write_allowed_after_its_permission_was_revoked_is_a_violation() {
+    let (mut script, root) = TestHistoryBuilder::with_auth();
     let alice = script.log_in("alice", 2, "alice", "old");
     let revoke = script.execute("root", 1, Some(root), revoke_role("alice", "app"));
     let write = script.force_allow("alice", 2, Some(alice), put("/app/x", "2"));
@@ -89,8 +89,8 @@ fn write_allowed_after_a_revocation_violates_p2() {
 }
 
 #[test]
-fn write_denied_despite_a_permission_violates_p3() {
-    let (mut script, _) = HistoryScript::with_auth();
+fn denying_a_permitted_write_is_a_violation() {
+    let (mut script, _) = TestHistoryBuilder::with_auth();
     let alice = script.log_in("alice", 2, "alice", "old");
     let write = script.force_deny(
         "alice",
@@ -104,8 +104,8 @@ fn write_denied_despite_a_permission_violates_p3() {
 }
 
 #[test]
-fn rejecting_a_valid_token_violates_p7() {
-    let (mut script, _) = HistoryScript::with_auth();
+fn rejecting_a_valid_token_is_a_violation() {
+    let (mut script, _) = TestHistoryBuilder::with_auth();
     let alice = script.log_in("alice", 2, "alice", "old");
     script.force_deny(
         "alice",
@@ -118,8 +118,8 @@ fn rejecting_a_valid_token_violates_p7() {
 }
 
 #[test]
-fn token_may_be_rejected_only_if_it_can_have_expired_or_been_evicted() {
-    let (mut script, _) = HistoryScript::with_auth();
+fn token_rejection_is_allowed_only_if_expiry_or_eviction_was_possible() {
+    let (mut script, _) = TestHistoryBuilder::with_auth();
     let alice = script.log_in("alice", 2, "alice", "old");
     script.force_deny(
         "alice",
@@ -140,14 +140,14 @@ fn token_may_be_rejected_only_if_it_can_have_expired_or_been_evicted() {
 }
 
 #[test]
-fn login_must_match_the_password_at_some_time_during_the_call() {
-    let (mut script, root) = HistoryScript::with_auth();
+fn login_result_must_be_correct_at_some_moment_during_the_call() {
+    let (mut script, root) = TestHistoryBuilder::with_auth();
     let login_call = script.invoke("alice", 2, None, login("alice", "old"));
     script.execute("root", 1, Some(root), change_password("alice", "new"));
     script.respond(login_call, Err(Refusal::AuthFailed));
     assert_passes(&client_history(script));
 
-    let (mut script, root) = HistoryScript::with_auth();
+    let (mut script, root) = TestHistoryBuilder::with_auth();
     script.execute("root", 1, Some(root), change_password("alice", "new"));
     script.log_in("alice", 2, "alice", "old");
     let verdict = verdict_of(&client_history(script));
@@ -155,8 +155,8 @@ fn login_must_match_the_password_at_some_time_during_the_call() {
 }
 
 #[test]
-fn stale_read_and_never_written_value_violate_linearizability() {
-    let mut script = HistoryScript::new();
+fn reading_a_stale_or_never_written_value_violates_linearizability() {
+    let mut script = TestHistoryBuilder::new();
     let first = script.execute("a", 1, None, put("x", "1"));
     let before = script.index();
     let second = script.execute("a", 1, None, put("x", "2"));
@@ -196,7 +196,7 @@ fn stale_read_and_never_written_value_violate_linearizability() {
 #[test]
 fn write_with_unknown_outcome_may_or_may_not_take_effect() {
     for happens in [false, true] {
-        let mut script = HistoryScript::new();
+        let mut script = TestHistoryBuilder::new();
         let lost = script.invoke("a", 1, None, put("x", "1"));
         if happens {
             let request = script.propose(lost);
@@ -212,8 +212,8 @@ fn write_with_unknown_outcome_may_or_may_not_take_effect() {
 /// The explanation of a violation shows the expected state. The checker must compute this state from all calls of the
 /// history, and not only from the few calls of the minimised counterexample.
 #[test]
-fn violation_explanation_shows_state_from_calls_outside_the_counterexample() {
-    let (mut script, _) = HistoryScript::with_auth();
+fn explanation_computes_the_expected_state_from_all_calls() {
+    let (mut script, _) = TestHistoryBuilder::with_auth();
     let login = script.log_in("b", 1, "alice", "old");
     script.execute("b", 1, Some(login), put("/app/x", "1"));
     let call = script.invoke("b", 1, Some(login), put("/app/x", "2"));
@@ -233,8 +233,8 @@ fn violation_explanation_shows_state_from_calls_outside_the_counterexample() {
 }
 
 #[test]
-fn serializable_read_may_be_stale_but_is_undecided_if_no_state_matches() {
-    let mut script = HistoryScript::new();
+fn serializable_read_may_be_stale_but_must_match_a_possible_state() {
+    let mut script = TestHistoryBuilder::new();
     script.execute("a", 1, None, put("x", "1"));
     let before = script.index();
     script.execute("a", 1, None, put("x", "2"));
@@ -242,14 +242,14 @@ fn serializable_read_may_be_stale_but_is_undecided_if_no_state_matches() {
     assert_passes(&client_history(script));
 
     // A member has applied every write that it acknowledged, so it serves no older state unless it restarts.
-    let mut script = HistoryScript::new();
+    let mut script = TestHistoryBuilder::new();
     script.execute("a", 2, None, put("x", "1"));
     let before = script.index();
     script.execute("a", 2, None, put("x", "2"));
     script.read_at("b", 2, None, local_get("x"), before);
     assert_undecided(&client_history(script), "matches no state");
 
-    let mut script = HistoryScript::new();
+    let mut script = TestHistoryBuilder::new();
     script.execute("a", 1, None, put("x", "1"));
     let read = script.invoke("b", 2, None, local_get("x"));
     let pair = script.model().keys().pair("x").cloned().unwrap();
@@ -268,9 +268,9 @@ fn serializable_read_may_be_stale_but_is_undecided_if_no_state_matches() {
 /// In this test, two auth changes are concurrent. Only the serializable reads from a lagging follower reveal which
 /// change came first.
 #[test]
-fn serializable_reads_reveal_the_order_of_concurrent_changes() {
+fn serializable_reads_may_reveal_the_order_of_concurrent_auth_changes() {
     for (is_grant_first, keys) in [(false, ["/app/x", "b"]), (true, ["b", "/app/x"])] {
-        let (mut script, root) = HistoryScript::with_auth();
+        let (mut script, root) = TestHistoryBuilder::with_auth();
         let alice = script.log_in("alice", 1, "alice", "old");
         script.execute("root", 1, Some(root), Op::RoleAdd { role: "b".into() });
         script.execute("root", 1, Some(root), grant("b", GrantKind::Read, "b", ""));
@@ -300,7 +300,7 @@ fn serializable_reads_reveal_the_order_of_concurrent_changes() {
 /// effect.
 #[test]
 fn serializable_read_may_reveal_an_unacknowledged_write() {
-    let mut script = HistoryScript::new();
+    let mut script = TestHistoryBuilder::new();
     let lost = script.execute("a", 1, None, put("x", "1"));
     let index = script.index();
     script.read_at("b", 2, None, local_get("x"), index);
@@ -313,7 +313,7 @@ fn serializable_read_may_reveal_an_unacknowledged_write() {
 
 #[test]
 fn unrecognised_error_message_gives_an_undecided_verdict() {
-    let mut script = HistoryScript::new();
+    let mut script = TestHistoryBuilder::new();
     let call = script.invoke("a", 1, None, put("x", "1"));
     script.push(What::Return {
         call,
@@ -327,7 +327,7 @@ fn unrecognised_error_message_gives_an_undecided_verdict() {
 
 #[test]
 fn verdict_says_whether_clients_could_observe_the_violation() {
-    let (mut script, root) = HistoryScript::with_auth();
+    let (mut script, root) = TestHistoryBuilder::with_auth();
     let alice = script.log_in("alice", 2, "alice", "old");
     script.execute("root", 1, Some(root), revoke_role("alice", "app"));
     script.force_allow("alice", 2, Some(alice), put("/app/x", "2"));
@@ -337,7 +337,7 @@ fn verdict_says_whether_clients_could_observe_the_violation() {
     );
 
     // Clients cannot observe that the members' digests differ.
-    let mut script = HistoryScript::new();
+    let mut script = TestHistoryBuilder::new();
     script.execute("a", 1, None, put("x", "1"));
     let mut history = script.history();
     for event in &mut history.events {

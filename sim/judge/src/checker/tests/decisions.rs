@@ -8,7 +8,7 @@ use crate::record::{Compare, GrantKind, Op, Operand, Outcome, Reply, What};
 
 #[test]
 fn history_with_every_kind_of_call_passes() {
-    let (mut script, root) = HistoryScript::with_auth();
+    let (mut script, root) = TestHistoryBuilder::with_auth();
     let alice = script.log_in("alice", 2, "alice", "old");
     let root = Some(root);
     let writes = [
@@ -66,7 +66,7 @@ fn history_with_every_kind_of_call_passes() {
 
 #[test]
 fn compare_in_a_nested_txn_needs_read_permission() {
-    let (mut script, root) = HistoryScript::with_auth();
+    let (mut script, root) = TestHistoryBuilder::with_auth();
     script.execute("root", 1, Some(root), put("/secret", "42"));
     let alice = script.log_in("alice", 2, "alice", "old");
     let txn = |compare, success| Op::Txn {
@@ -90,7 +90,7 @@ fn compare_in_a_nested_txn_needs_read_permission() {
 
 #[test]
 fn write_sent_after_an_acknowledged_revocation_must_be_denied() {
-    let (mut script, root) = HistoryScript::with_auth();
+    let (mut script, root) = TestHistoryBuilder::with_auth();
     let alice = script.log_in("alice", 2, "alice", "old");
     let revocation = script.execute("root", 1, Some(root), revoke_role("alice", "app"));
     let put = script.force_allow("alice", 2, Some(alice), put("/app/x", "1"));
@@ -103,8 +103,8 @@ fn write_sent_after_an_acknowledged_revocation_must_be_denied() {
 }
 
 #[test]
-fn in_flight_write_is_authorised_by_the_state_at_its_log_index() {
-    let (mut script, root) = HistoryScript::with_auth();
+fn write_is_checked_against_the_permissions_at_its_log_index() {
+    let (mut script, root) = TestHistoryBuilder::with_auth();
     let alice = script.log_in("alice", 2, "alice", "old");
     let call = script.invoke("alice", 2, Some(alice), put("/app/x", "1"));
     let request = script.propose(call);
@@ -123,7 +123,7 @@ fn in_flight_write_is_authorised_by_the_state_at_its_log_index() {
     );
 
     // Denying the write is correct.
-    let (mut script, root) = HistoryScript::with_auth();
+    let (mut script, root) = TestHistoryBuilder::with_auth();
     let revision = script.model().accounts().revision();
     let alice = script.log_in("alice", 2, "alice", "old");
     let call = script.invoke("alice", 2, Some(alice), put("/app/x", "1"));
@@ -137,7 +137,7 @@ fn in_flight_write_is_authorised_by_the_state_at_its_log_index() {
 
 #[test]
 fn write_sent_after_an_acknowledged_grant_must_be_allowed() {
-    let (mut script, root) = HistoryScript::with_auth();
+    let (mut script, root) = TestHistoryBuilder::with_auth();
     let alice = script.log_in("alice", 2, "alice", "old");
     let grant = script.execute(
         "root",
@@ -160,10 +160,10 @@ fn write_sent_after_an_acknowledged_grant_must_be_allowed() {
 }
 
 #[test]
-fn old_auth_revision_error_after_another_user_changes_violates_p18() {
+fn changing_another_user_must_not_cause_an_old_auth_revision_error() {
     // The log entry is rejected, once for a permitted key and once for a forbidden one.
     for key in ["/app/x", "/elsewhere"] {
-        let (mut script, root) = HistoryScript::with_auth();
+        let (mut script, root) = TestHistoryBuilder::with_auth();
         let alice = script.log_in("alice", 2, "alice", "old");
         let call = script.invoke("alice", 2, Some(alice), put(key, "1"));
         let request = script.propose(call);
@@ -177,8 +177,8 @@ fn old_auth_revision_error_after_another_user_changes_violates_p18() {
 }
 
 #[test]
-fn invalid_token_error_for_an_anonymous_caller_violates_p7() {
-    let mut script = HistoryScript::new();
+fn invalid_token_error_for_a_call_without_a_token_is_a_violation() {
+    let mut script = TestHistoryBuilder::new();
     let call = script.invoke("nobody", 1, None, put("/app/x", "1"));
     let request = script.propose(call);
     let answer = script.commit_as(request, 0, Err(Refusal::InvalidToken));
@@ -188,8 +188,8 @@ fn invalid_token_error_for_an_anonymous_caller_violates_p7() {
 }
 
 #[test]
-fn write_proposed_with_an_older_auth_revision_is_allowed() {
-    let (mut script, root) = HistoryScript::with_auth();
+fn write_is_allowed_although_the_auth_revision_changed_after_its_proposal() {
+    let (mut script, root) = TestHistoryBuilder::with_auth();
     let alice = script.log_in("alice", 2, "alice", "old");
     let call = script.invoke("alice", 2, Some(alice), put("/app/x", "1"));
     let request = script.propose(call);
@@ -202,8 +202,8 @@ fn write_proposed_with_an_older_auth_revision_is_allowed() {
 }
 
 #[test]
-fn write_reported_as_rejected_must_not_take_effect() {
-    let (mut script, _) = HistoryScript::with_auth();
+fn write_that_returned_an_error_must_not_take_effect() {
+    let (mut script, _) = TestHistoryBuilder::with_auth();
     let alice = script.log_in("alice", 2, "alice", "old");
     let call = script.invoke("alice", 2, Some(alice), put("/app/x", "1"));
     let request = script.propose(call);
@@ -219,7 +219,7 @@ fn write_reported_as_rejected_must_not_take_effect() {
 
 #[test]
 fn rejected_write_must_not_return_success() {
-    let (mut script, _) = HistoryScript::with_auth();
+    let (mut script, _) = TestHistoryBuilder::with_auth();
     let alice = script.log_in("alice", 2, "alice", "old");
     let call = script.invoke("alice", 2, Some(alice), put("/other", "1"));
     let request = script.propose(call);
@@ -234,9 +234,9 @@ fn rejected_write_must_not_return_success() {
 }
 
 #[test]
-fn write_with_unknown_outcome_passes_whether_or_not_it_commits() {
+fn write_with_unknown_outcome_is_allowed_to_commit_or_be_lost() {
     for commits in [false, true] {
-        let (mut script, _) = HistoryScript::with_auth();
+        let (mut script, _) = TestHistoryBuilder::with_auth();
         let alice = script.log_in("alice", 2, "alice", "old");
         let call = script.invoke("alice", 2, Some(alice), put("/app/x", "1"));
         let request = script.propose(call);
@@ -252,7 +252,7 @@ fn write_with_unknown_outcome_passes_whether_or_not_it_commits() {
 
 #[test]
 fn write_with_unknown_outcome_must_still_be_authorised() {
-    let (mut script, _) = HistoryScript::with_auth();
+    let (mut script, _) = TestHistoryBuilder::with_auth();
     let alice = script.log_in("alice", 2, "alice", "old");
     let call = script.invoke("alice", 2, Some(alice), put("/other", "1"));
     let request = script.propose(call);
@@ -269,8 +269,8 @@ fn write_with_unknown_outcome_must_still_be_authorised() {
 }
 
 #[test]
-fn concurrent_writes_may_commit_in_any_order_that_matches_their_responses() {
-    let mut script = HistoryScript::new();
+fn concurrent_writes_may_commit_in_either_order_if_their_responses_agree() {
+    let mut script = TestHistoryBuilder::new();
     let first = script.invoke("a", 1, None, put("x", "1"));
     let early = script.propose(first);
     let second = script.invoke("b", 1, None, put("y", "1"));
@@ -287,7 +287,7 @@ fn concurrent_writes_may_commit_in_any_order_that_matches_their_responses() {
     assert_passes(&script.history());
 
     // The revisions in their responses must match the log order, however.
-    let mut script = HistoryScript::new();
+    let mut script = TestHistoryBuilder::new();
     let slow = script.invoke("a", 1, None, put("x", "1"));
     let early = script.propose(slow);
     let quick = script.invoke("b", 1, None, put("y", "1"));
@@ -309,7 +309,7 @@ fn concurrent_writes_may_commit_in_any_order_that_matches_their_responses() {
 #[test]
 fn log_order_must_respect_real_time_order() {
     // Both calls are rejected, so only real time constrains their order.
-    let mut script = HistoryScript::new();
+    let mut script = TestHistoryBuilder::new();
     script.execute("a", 1, None, user_delete("x"));
     script.execute("b", 1, None, user_delete("y"));
     let mut history = script.history();
@@ -319,7 +319,7 @@ fn log_order_must_respect_real_time_order() {
     assert_undecided(&history, "is proposed after it was applied");
 
     // The first call returns before it is applied, and is then applied after a call that was sent later.
-    let mut script = HistoryScript::new();
+    let mut script = TestHistoryBuilder::new();
     let first = script.invoke("a", 1, None, user_delete("x"));
     let early = script.propose(first);
     script.respond(first, Err(Refusal::UserNotFound));
@@ -337,8 +337,8 @@ fn log_order_must_respect_real_time_order() {
 }
 
 #[test]
-fn response_before_the_entry_is_applied_violates_linearizability() {
-    let mut script = HistoryScript::new();
+fn responding_to_a_write_before_it_is_applied_violates_linearizability() {
+    let mut script = TestHistoryBuilder::new();
     let call = script.invoke("a", 1, None, put("x", "1"));
     let request = script.propose(call);
     let reply = Reply {
@@ -356,8 +356,8 @@ fn response_before_the_entry_is_applied_violates_linearizability() {
 }
 
 #[test]
-fn acknowledged_write_that_is_never_applied_violates_p11() {
-    let mut script = HistoryScript::new();
+fn acknowledged_write_that_is_never_applied_is_a_violation() {
+    let mut script = TestHistoryBuilder::new();
     let call = script.invoke("a", 1, None, put("x", "1"));
     script.propose(call);
     script.respond(call, Ok(Reply::default()));
@@ -377,7 +377,7 @@ fn wrong_response_content_violates_linearizability() {
         |reply| reply.kvs[0].version += 1,
     ];
     for corrupt in corruptions {
-        let mut script = HistoryScript::new();
+        let mut script = TestHistoryBuilder::new();
         script.execute("a", 1, None, put("x", "1"));
         let call = script.execute("a", 1, None, put("x", "2"));
         let mut history = script.history();

@@ -12,7 +12,7 @@ type FieldCorruption = (&'static str, fn(&mut What));
 
 /// Returns the history of a three-member cluster that handles one write. Also returns the call number of the write.
 fn history_with_one_write() -> (History, u64) {
-    let mut script = HistoryScript::new();
+    let mut script = TestHistoryBuilder::new();
     let call = script.execute("a", 1, None, put("x", "1"));
     (script.history(), call)
 }
@@ -66,7 +66,7 @@ fn members_must_agree_on_every_log_entry() {
 
 #[test]
 fn verdict_shows_the_tokens_on_which_members_disagree() {
-    let (mut script, root) = HistoryScript::with_auth();
+    let (mut script, root) = TestHistoryBuilder::with_auth();
     let login = script.model().token(root).unwrap().index;
     let refresh = script.refresh(&[root]);
     let expiry = script.expire(root, 1);
@@ -123,7 +123,7 @@ fn members_must_have_equal_state_hashes_at_the_end_of_a_run() {
 }
 
 #[test]
-fn wrong_auth_revision_reported_by_all_members_violates_p1() {
+fn wrong_auth_revision_is_a_violation_even_if_all_members_agree() {
     let (mut history, call) = history_with_one_write();
     for event in &mut history.events {
         if let What::Applied(applied) = &mut event.what
@@ -142,7 +142,7 @@ fn wrong_auth_revision_reported_by_all_members_violates_p1() {
 
 #[test]
 fn request_must_take_effect_at_most_once() {
-    let mut script = HistoryScript::new();
+    let mut script = TestHistoryBuilder::new();
     let call = script.invoke("a", 1, None, put("x", "1"));
     let request = script.propose(call);
     let answer = script.commit(request);
@@ -156,7 +156,7 @@ fn request_must_take_effect_at_most_once() {
     );
 
     // The rule also holds if the call is proposed under two request ids.
-    let mut script = HistoryScript::new();
+    let mut script = TestHistoryBuilder::new();
     let call = script.invoke("a", 1, None, put("x", "1"));
     let requests = [script.propose(call), script.propose(call)];
     let answers = requests.map(|request| script.commit(request));
@@ -165,7 +165,7 @@ fn request_must_take_effect_at_most_once() {
 }
 
 #[test]
-fn member_must_not_skip_or_repeat_a_log_index_without_a_restart() {
+fn running_member_must_apply_each_log_entry_exactly_once() {
     let (mut history, _) = history_with_one_write();
     history.events.retain(|event| {
         !matches!(&event.what, What::Applied(applied) if applied.member == 2 && applied.index == 1)
@@ -177,7 +177,7 @@ fn member_must_not_skip_or_repeat_a_log_index_without_a_restart() {
         &["n2 skipped entries between index 0 and index 2"],
     );
 
-    let mut script = HistoryScript::new();
+    let mut script = TestHistoryBuilder::new();
     script.execute("a", 1, None, put("x", "1"));
     script.restart(2, 1);
     assert_passes(&script.history());
@@ -195,7 +195,7 @@ fn member_must_not_skip_or_repeat_a_log_index_without_a_restart() {
 
 #[test]
 fn entry_reapplied_after_a_restart_must_have_the_same_result() {
-    let mut script = HistoryScript::new();
+    let mut script = TestHistoryBuilder::new();
     let call = script.execute("a", 1, None, put("x", "1"));
     script.restart(2, 1);
     let mut history = script.history();
@@ -213,7 +213,7 @@ fn entry_reapplied_after_a_restart_must_have_the_same_result() {
 
 #[test]
 fn history_with_a_gap_in_the_log_is_not_accepted() {
-    let mut script = HistoryScript::new();
+    let mut script = TestHistoryBuilder::new();
     for value in ["1", "2", "3"] {
         script.execute("a", 1, None, put("x", value));
     }
@@ -290,7 +290,7 @@ fn inconsistent_event_sequence_gives_an_undecided_verdict() {
 }
 
 #[test]
-fn member_record_that_contradicts_other_events_is_undecided() {
+fn contradictory_event_from_a_member_gives_an_undecided_verdict() {
     let (mut history, _) = history_with_one_write();
     for event in &mut history.events {
         if let What::Proposed { member, .. } = &mut event.what {
@@ -317,9 +317,9 @@ fn member_record_that_contradicts_other_events_is_undecided() {
 }
 
 #[test]
-fn unrecognised_error_is_undecided_but_transient_errors_pass() {
+fn unknown_error_gives_an_undecided_verdict_but_no_leader_error_passes() {
     let refuse = |code: &str, message: &str| {
-        let mut script = HistoryScript::new();
+        let mut script = TestHistoryBuilder::new();
         let call = script.invoke("a", 1, None, put("x", "1"));
         let (code, message) = (code.into(), message.into());
         let outcome = Outcome::Refused { code, message };
@@ -339,7 +339,7 @@ fn unrecognised_error_is_undecided_but_transient_errors_pass() {
 
 #[test]
 fn calls_are_counted_by_outcome() {
-    let (mut script, _) = HistoryScript::with_auth();
+    let (mut script, _) = TestHistoryBuilder::with_auth();
     let alice = script.log_in("alice", 2, "alice", "old");
     script.execute("alice", 2, Some(alice), put("/app/x", "1"));
     script.execute("alice", 2, Some(alice), put("/other", "1"));

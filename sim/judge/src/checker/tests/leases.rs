@@ -34,8 +34,8 @@ fn list_lease_keys() -> Op {
 ///
 /// Returns four values: the history builder, the call number of root's login, the call number of alice's login, and the
 /// log index of the lease grant.
-fn script_with_due_lease() -> (HistoryScript, u64, u64, u64) {
-    let (mut script, root) = HistoryScript::with_auth();
+fn script_with_due_lease() -> (TestHistoryBuilder, u64, u64, u64) {
+    let (mut script, root) = TestHistoryBuilder::with_auth();
     let grant = Op::LeaseGrant {
         lease: LEASE,
         ttl: 5,
@@ -49,7 +49,7 @@ fn script_with_due_lease() -> (HistoryScript, u64, u64, u64) {
 }
 
 #[test]
-fn lease_expiry_deletes_the_keys_unless_a_renewal_came_first() {
+fn lease_expiry_deletes_attached_keys_unless_the_lease_was_renewed() {
     let (mut script, root, _, granted) = script_with_due_lease();
     let renew = Op::LeaseKeepAlive { lease: LEASE };
     script.execute("root", 1, Some(root), renew);
@@ -104,7 +104,7 @@ fn listing_the_keys_of_a_lease_needs_read_permission() {
 }
 
 #[test]
-fn attaching_a_key_to_a_lease_needs_write_permission_on_its_other_keys() {
+fn put_with_a_lease_needs_write_permission_on_all_attached_keys() {
     let (mut correct, _, alice, _) = script_with_due_lease();
     correct.execute("alice", 1, Some(alice), put_with_lease("/app/x"));
     assert_passes(&correct.history());
@@ -143,7 +143,7 @@ fn history_after_renewal(ms: u64, ends: bool, disturbed: bool) -> (History, u64)
 }
 
 #[test]
-fn lease_must_not_expire_before_its_ttl_or_long_after_it() {
+fn lease_must_expire_neither_early_nor_long_after_its_ttl() {
     for ms in [TTL_MS, TTL_MS + 1500] {
         assert_passes(&history_after_renewal(ms, true, false).0);
     }
@@ -159,7 +159,7 @@ fn lease_must_not_expire_before_its_ttl_or_long_after_it() {
 }
 
 #[test]
-fn members_that_disagree_on_a_lease_expiry_violate_p9() {
+fn members_must_agree_on_the_result_of_a_lease_expiry() {
     let (mut script, _, _, granted) = script_with_due_lease();
     let index = script.expire_lease(LEASE, granted);
     let mut history = script.history();
@@ -174,7 +174,7 @@ fn members_that_disagree_on_a_lease_expiry_violate_p9() {
 }
 
 #[test]
-fn lease_expiry_without_a_lease_id_is_undecided() {
+fn lease_expiry_entry_without_a_lease_id_gives_an_undecided_verdict() {
     let (mut script, _, _, granted) = script_with_due_lease();
     let index = script.expire_lease(LEASE, granted);
     let mut history = script.history();
@@ -191,7 +191,7 @@ fn lease_expiry_without_a_lease_id_is_undecided() {
 /// The clients' calls do not reveal when a lease expired. The checker therefore cannot check leases without the events
 /// that the members record.
 #[test]
-fn history_with_leases_but_no_member_records_is_undecided() {
+fn lease_history_with_only_client_events_gives_an_undecided_verdict() {
     let (script, ..) = script_with_due_lease();
     let mut history = script.history();
     let is_seen = |what: &What| matches!(what, What::Invoke { .. } | What::Return { .. });

@@ -9,8 +9,8 @@ use crate::record::{Op, Outcome, Reply, What};
 /// password is changed while the login is in flight, and the login then issues a token.
 ///
 /// Returns the history builder, the call number of the login, and the call number of the password change.
-fn login_overlapping_password_change() -> (HistoryScript, u64, u64) {
-    let (mut script, root) = HistoryScript::with_auth();
+fn login_overlapping_password_change() -> (TestHistoryBuilder, u64, u64) {
+    let (mut script, root) = TestHistoryBuilder::with_auth();
     let login = script.invoke("mallory", 2, None, login("alice", "old"));
     let request = script.propose(login);
     let change = script.execute("root", 1, Some(root), change_password("alice", "new"));
@@ -28,7 +28,7 @@ fn login_concurrent_with_a_password_change_may_succeed() {
 }
 
 #[test]
-fn write_with_a_token_issued_for_the_old_password_violates_p6() {
+fn token_issued_for_an_old_password_must_not_allow_a_write() {
     let (mut script, login, change) = login_overlapping_password_change();
     let put = script.force_allow("mallory", 2, Some(login), put("/app/x", "1"));
     let words = [
@@ -43,7 +43,7 @@ fn write_with_a_token_issued_for_the_old_password_violates_p6() {
 }
 
 #[test]
-fn read_with_a_token_issued_for_the_old_password_violates_p6() {
+fn token_issued_for_an_old_password_must_not_allow_a_read() {
     let (mut script, login, change) = login_overlapping_password_change();
     let read = script.invoke("mallory", 2, Some(login), get("/app/x"));
     let index = script.index();
@@ -64,7 +64,7 @@ fn read_with_a_token_issued_for_the_old_password_violates_p6() {
 
 #[test]
 fn login_may_be_retried_and_then_rejected_after_a_password_change() {
-    let (mut script, root) = HistoryScript::with_auth();
+    let (mut script, root) = TestHistoryBuilder::with_auth();
     let login = script.invoke("mallory", 2, None, login("alice", "old"));
     let request = script.propose(login);
     script.execute("root", 1, Some(root), change_password("alice", "new"));
@@ -76,8 +76,8 @@ fn login_may_be_retried_and_then_rejected_after_a_password_change() {
 }
 
 #[test]
-fn login_retried_because_another_user_changed_violates_p17() {
-    let (mut script, root) = HistoryScript::with_auth();
+fn changing_another_user_must_not_cause_a_login_retry() {
+    let (mut script, root) = TestHistoryBuilder::with_auth();
     let login = script.invoke("alice", 2, None, login("alice", "old"));
     let request = script.propose(login);
     script.execute("root", 1, Some(root), user_add("bob", "b"));
@@ -90,7 +90,7 @@ fn login_retried_because_another_user_changed_violates_p17() {
 
 #[test]
 fn login_with_the_old_password_after_a_password_change_violates_p5() {
-    let (mut script, root) = HistoryScript::with_auth();
+    let (mut script, root) = TestHistoryBuilder::with_auth();
     script.execute("root", 1, Some(root), change_password("alice", "new"));
     let login = script.log_in("mallory", 2, "alice", "old");
     assert_violates(
@@ -103,7 +103,7 @@ fn login_with_the_old_password_after_a_password_change_violates_p5() {
 
 #[test]
 fn lagging_member_must_not_reject_the_new_password() {
-    let (mut script, root) = HistoryScript::with_auth();
+    let (mut script, root) = TestHistoryBuilder::with_auth();
     let old_index = script.index();
     script.lagging.insert(3);
     script.execute("root", 1, Some(root), change_password("alice", "new"));
@@ -119,9 +119,9 @@ fn lagging_member_must_not_reject_the_new_password() {
 }
 
 #[test]
-fn old_or_new_password_may_be_rejected_during_a_password_change() {
+fn login_during_a_password_change_may_fail_with_either_password() {
     for password in ["old", "new"] {
-        let (mut script, root) = HistoryScript::with_auth();
+        let (mut script, root) = TestHistoryBuilder::with_auth();
         let login = script.invoke("alice", 3, None, login("alice", password));
         script.execute("root", 1, Some(root), change_password("alice", "new"));
         script.respond(login, Err(Refusal::AuthFailed));
@@ -131,12 +131,12 @@ fn old_or_new_password_may_be_rejected_during_a_password_change() {
 
 #[test]
 fn auth_not_enabled_error_is_allowed_only_while_auth_is_disabled() {
-    let mut script = HistoryScript::new();
+    let mut script = TestHistoryBuilder::new();
     let early = script.invoke("alice", 1, None, login("alice", "old"));
     script.respond(early, Err(Refusal::NotEnabled));
     assert_passes(&script.history());
 
-    let (mut script, _) = HistoryScript::with_auth();
+    let (mut script, _) = TestHistoryBuilder::with_auth();
     let late = script.invoke("alice", 1, None, login("alice", "old"));
     script.respond(late, Err(Refusal::NotEnabled));
     assert_violates(
@@ -149,7 +149,7 @@ fn auth_not_enabled_error_is_allowed_only_while_auth_is_disabled() {
 
 #[test]
 fn token_stays_invalid_after_its_user_is_deleted_and_recreated() {
-    let (mut script, root) = HistoryScript::with_auth();
+    let (mut script, root) = TestHistoryBuilder::with_auth();
     let login = script.log_in("alice", 1, "alice", "old");
     let deletion = script.execute("root", 1, Some(root), user_delete("alice"));
     script.execute("root", 1, Some(root), user_add("alice", "old"));
@@ -165,7 +165,7 @@ fn token_stays_invalid_after_its_user_is_deleted_and_recreated() {
 
 #[test]
 fn disabling_auth_invalidates_tokens() {
-    let (mut script, root) = HistoryScript::with_auth();
+    let (mut script, root) = TestHistoryBuilder::with_auth();
     let login = script.log_in("alice", 1, "alice", "old");
     let off = script.execute("root", 1, Some(root), Op::AuthDisable {});
     script.execute("root", 1, None, Op::AuthEnable {});
@@ -179,9 +179,9 @@ fn disabling_auth_invalidates_tokens() {
 }
 
 #[test]
-fn rejecting_a_valid_token_violates_p7() {
+fn rejecting_a_valid_token_is_a_violation() {
     // The token is rejected at a log entry.
-    let (mut script, _) = HistoryScript::with_auth();
+    let (mut script, _) = TestHistoryBuilder::with_auth();
     let login = script.log_in("alice", 1, "alice", "old");
     let op = put("/app/x", "1");
     let call = script.force_deny("alice", Some(login), op, Refusal::InvalidToken);
@@ -189,7 +189,7 @@ fn rejecting_a_valid_token_violates_p7() {
 
     // The token is rejected without an entry on a lagging member, with and without a reported view.
     for is_served in [false, true] {
-        let (mut script, _) = HistoryScript::with_auth();
+        let (mut script, _) = TestHistoryBuilder::with_auth();
         script.lagging.insert(3);
         let login = script.log_in("alice", 1, "alice", "old");
         let call = script.invoke("alice", 3, Some(login), get("/app/x"));
@@ -216,7 +216,7 @@ fn invalid_token_error_is_allowed_only_if_the_token_was_invalidated() {
         Op::AuthDisable {},
     ];
     for change in changes {
-        let (mut script, root) = HistoryScript::with_auth();
+        let (mut script, root) = TestHistoryBuilder::with_auth();
         let login = script.log_in("alice", 1, "alice", "old");
         let early = script.invoke("alice", 2, Some(login), get("/app/x"));
         script.execute("root", 1, Some(root), change);
@@ -224,7 +224,7 @@ fn invalid_token_error_is_allowed_only_if_the_token_was_invalidated() {
         assert_passes(&script.history());
     }
     // Neither a change to another user nor a restart justifies the error.
-    let (mut script, root) = HistoryScript::with_auth();
+    let (mut script, root) = TestHistoryBuilder::with_auth();
     let login = script.log_in("alice", 1, "alice", "old");
     script.execute("root", 1, Some(root), user_add("bob", "b"));
     script.restart(2, 3);
@@ -235,7 +235,7 @@ fn invalid_token_error_is_allowed_only_if_the_token_was_invalidated() {
 
 #[test]
 fn log_entry_must_carry_the_user_of_the_presented_token() {
-    let (mut script, _) = HistoryScript::with_auth();
+    let (mut script, _) = TestHistoryBuilder::with_auth();
     let login = script.log_in("alice", 1, "alice", "old");
     let call = script.execute("alice", 2, Some(login), put("/app/x", "1"));
     let mut history = script.history();
@@ -256,7 +256,7 @@ fn log_entry_must_carry_the_user_of_the_presented_token() {
 
 #[test]
 fn token_may_be_ignored_if_auth_was_disabled_during_the_call() {
-    let (mut script, root) = HistoryScript::with_auth();
+    let (mut script, root) = TestHistoryBuilder::with_auth();
     let login = script.log_in("alice", 1, "alice", "old");
     let call = script.invoke("alice", 2, Some(login), put("/app/x", "1"));
     let request = script.propose(call);
@@ -277,7 +277,7 @@ fn token_may_be_ignored_if_auth_was_disabled_during_the_call() {
 
 #[test]
 fn login_with_unknown_outcome_may_or_may_not_issue_a_token() {
-    let (mut script, _) = HistoryScript::with_auth();
+    let (mut script, _) = TestHistoryBuilder::with_auth();
     let lost = script.invoke("alice", 1, None, login("alice", "old"));
     let request = script.propose(lost);
     script.time_out(lost);
@@ -289,8 +289,8 @@ fn login_with_unknown_outcome_may_or_may_not_issue_a_token() {
 }
 
 #[test]
-fn rejected_login_must_not_issue_a_token() {
-    let (mut script, _) = HistoryScript::with_auth();
+fn login_that_returned_an_error_must_not_issue_a_token() {
+    let (mut script, _) = TestHistoryBuilder::with_auth();
     let call = script.invoke("alice", 1, None, login("alice", "old"));
     let request = script.propose(call);
     let _ = script.commit_as(request, 0, Ok(Reply::default()));
@@ -304,8 +304,8 @@ fn rejected_login_must_not_issue_a_token() {
 }
 
 #[test]
-fn token_from_a_call_that_is_not_a_login_is_undecided() {
-    let (mut script, _) = HistoryScript::with_auth();
+fn token_that_no_login_issued_gives_an_undecided_verdict() {
+    let (mut script, _) = TestHistoryBuilder::with_auth();
     let call = script.invoke("alice", 1, Some(1), get("/app/x"));
     let message = "etcdserver: invalid auth token".into();
     let code = "Unauthenticated".into();

@@ -3,7 +3,7 @@
 
 use super::generated::{RULES, assert_rejected, generate};
 use super::script::refused;
-use crate::model::{InvalidationCause, ReferenceModel, Refusal};
+use crate::model::{ReferenceModel, Refusal, TokenInvalidationCause};
 use crate::random::Rng;
 use crate::record::{Applied, Event, History, Op, Outcome, Reply, What};
 use std::collections::{BTreeMap, BTreeSet};
@@ -30,7 +30,7 @@ const MUTATIONS: [(&str, HistoryMutation); 8] = [
 ];
 
 #[test]
-fn every_mutation_of_a_correct_history_is_rejected() {
+fn checker_detects_every_corruption_of_a_correct_history() {
     let mut made: BTreeMap<&str, u64> = BTreeMap::new();
     for seed in 0..RUNS {
         let correct = generate(seed);
@@ -220,7 +220,8 @@ fn expired_by(states: &BTreeMap<u64, ReferenceModel>, entry: &Applied) -> Option
         let token = model.token(*login)?;
         let end = token.invalidation?;
         let named = entry.tokens.first()?.login_index == token.index;
-        (named && end.index == entry.index && end.cause == InvalidationCause::Expired).then_some(())
+        (named && end.index == entry.index && end.cause == TokenInvalidationCause::Expired)
+            .then_some(())
     };
     (0..CALLS_MAX).find(|login| ended(login).is_some())
 }

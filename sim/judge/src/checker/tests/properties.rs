@@ -30,8 +30,8 @@ fn write(key: &str) -> Op {
 /// Builds a history in which alice may access the key ranges `grants`, in addition to the keys under `/app/`.
 ///
 /// Returns the history builder, the call number of alice's login, and the numbers of the calls that granted the ranges.
-fn script_with_grants(grants: &[(&str, &str)]) -> (HistoryScript, u64, Vec<u64>) {
-    let (mut script, root) = HistoryScript::with_auth();
+fn script_with_grants(grants: &[(&str, &str)]) -> (TestHistoryBuilder, u64, Vec<u64>) {
+    let (mut script, root) = TestHistoryBuilder::with_auth();
     let grant_calls = grants.iter().map(|(key, end)| {
         let op = grant("app", GrantKind::Readwrite, key, end);
         script.execute("root", 1, Some(root), op)
@@ -41,11 +41,11 @@ fn script_with_grants(grants: &[(&str, &str)]) -> (HistoryScript, u64, Vec<u64>)
     (script, alice, grant_calls)
 }
 
-/// Number of the call that enables auth in [`HistoryScript::with_auth`].
+/// Number of the call that enables auth in [`TestHistoryBuilder::with_auth`].
 const AUTH_ENABLE_CALL: u64 = 7;
 
 #[test]
-fn call_wrongly_allowed_at_a_key_range_boundary_violates_p14() {
+fn allowing_a_forbidden_call_at_a_key_range_boundary_is_a_violation() {
     let edges: [(&[(&str, &str)], Op); 4] = [
         (&[], write("/app0")),
         (&[("a", "c"), ("d", "f")], range("b", "e")),
@@ -68,7 +68,7 @@ fn call_wrongly_allowed_at_a_key_range_boundary_violates_p14() {
         &["no permission"],
     );
     // A permission that was revoked is not a range error either.
-    let (mut script, root) = HistoryScript::with_auth();
+    let (mut script, root) = TestHistoryBuilder::with_auth();
     let alice = script.log_in("alice", 2, "alice", "old");
     let op = grant("app", GrantKind::Readwrite, "/app0", "");
     script.execute("root", 1, Some(root), op);
@@ -88,7 +88,7 @@ fn call_wrongly_allowed_at_a_key_range_boundary_violates_p14() {
 }
 
 #[test]
-fn call_wrongly_denied_at_a_key_range_boundary_violates_p14() {
+fn denying_a_permitted_call_at_a_key_range_boundary_is_a_violation() {
     let edges: [(&[(&str, &str)], Op); 3] = [
         // The cases: two adjoining grants, an unbounded grant, and a single key that adjoins a range.
         (&[("a", "c"), ("c", "e")], range("b", "d")),
@@ -107,7 +107,7 @@ fn call_wrongly_denied_at_a_key_range_boundary_violates_p14() {
         );
     }
     // If the member has not applied the grant, the cause may be lag and not a range error.
-    let (mut script, root) = HistoryScript::with_auth();
+    let (mut script, root) = TestHistoryBuilder::with_auth();
     let alice = script.log_in("alice", 1, "alice", "old");
     script.lagging.insert(1);
     let op = grant("app", GrantKind::Readwrite, "x", "\0");
@@ -123,7 +123,7 @@ fn call_wrongly_denied_at_a_key_range_boundary_violates_p14() {
 
 #[test]
 fn former_holders_of_a_deleted_role_do_not_get_the_recreated_role() {
-    let (mut script, root) = HistoryScript::with_auth();
+    let (mut script, root) = TestHistoryBuilder::with_auth();
     let alice = script.log_in("alice", 2, "alice", "old");
     let role = || crate::text::Text::from("app");
     let root = Some(root);
@@ -143,7 +143,7 @@ fn former_holders_of_a_deleted_role_do_not_get_the_recreated_role() {
 
 #[test]
 fn recreated_user_does_not_inherit_its_former_roles() {
-    let (mut script, root) = HistoryScript::with_auth();
+    let (mut script, root) = TestHistoryBuilder::with_auth();
     let root = Some(root);
     let deleted = script.execute("root", 1, root, user_delete("alice"));
     let recreated = script.execute("root", 1, root, user_add("alice", "old"));
@@ -153,8 +153,8 @@ fn recreated_user_does_not_inherit_its_former_roles() {
 }
 
 #[test]
-fn deleted_role_is_not_listed_and_can_be_granted_again() {
-    let (mut script, root) = HistoryScript::with_auth();
+fn role_assignment_that_survives_deletion_of_the_role_is_a_violation() {
+    let (mut script, root) = TestHistoryBuilder::with_auth();
     let root = Some(root);
     script.execute("root", 1, root, Op::RoleDelete { role: "app".into() });
     let user = Op::UserGet {
@@ -167,7 +167,7 @@ fn deleted_role_is_not_listed_and_can_be_granted_again() {
     script.respond(call, Ok(reply));
     assert_violates(&script.history(), "P15", &[call], &["returned app"]);
 
-    let (mut script, root) = HistoryScript::with_auth();
+    let (mut script, root) = TestHistoryBuilder::with_auth();
     let root = Some(root);
     script.execute("root", 1, root, Op::RoleDelete { role: "app".into() });
     script.execute("root", 1, root, Op::RoleAdd { role: "app".into() });
@@ -185,7 +185,7 @@ fn deleted_role_is_not_listed_and_can_be_granted_again() {
 }
 
 #[test]
-fn root_must_exist_with_role_root_while_auth_is_enabled() {
+fn root_user_must_keep_the_root_role_while_auth_is_enabled() {
     let ops = [
         user_delete("root"),
         revoke_role("root", "root"),
@@ -194,7 +194,7 @@ fn root_must_exist_with_role_root_while_auth_is_enabled() {
         },
     ];
     for op in ops {
-        let (mut script, root) = HistoryScript::with_auth();
+        let (mut script, root) = TestHistoryBuilder::with_auth();
         let call = script.invoke("root", 1, Some(root), op);
         let request = script.propose(call);
         let revision = script.model().accounts().revision();
@@ -203,20 +203,20 @@ fn root_must_exist_with_role_root_while_auth_is_enabled() {
         assert_violates(&script.history(), "P16", &[call], &["user root must exist"]);
     }
     // The call is rejected, but with the wrong error.
-    let (mut script, _) = HistoryScript::with_auth();
+    let (mut script, _) = TestHistoryBuilder::with_auth();
     let op = user_delete("root");
     let call = script.force_deny("ada", None, op, Refusal::InvalidManagement);
     let words = ["should have been refused with `user name is empty`"];
     assert_violates(&script.history(), "P1", &[call], &words);
 
-    let mut script = HistoryScript::new();
+    let mut script = TestHistoryBuilder::new();
     let call = script.force_allow("root", 1, None, Op::AuthEnable {});
     assert_violates(&script.history(), "P16", &[call], &["user root must exist"]);
 }
 
 #[test]
-fn admin_call_by_a_user_who_never_was_an_admin_violates_p16() {
-    let (mut script, _) = HistoryScript::with_auth();
+fn allowing_an_admin_call_from_a_non_admin_is_a_violation() {
+    let (mut script, _) = TestHistoryBuilder::with_auth();
     let alice = script.log_in("alice", 2, "alice", "old");
     let call = script.force_allow("alice", 2, Some(alice), user_add("eve", "e"));
     assert_violates(
@@ -227,7 +227,7 @@ fn admin_call_by_a_user_who_never_was_an_admin_violates_p16() {
     );
 
     // For a user whose admin role was revoked, the violation is P2.
-    let (mut script, root) = HistoryScript::with_auth();
+    let (mut script, root) = TestHistoryBuilder::with_auth();
     script.execute("root", 1, Some(root), grant_role("alice", "root"));
     let alice = script.log_in("alice", 2, "alice", "old");
     let revocation = script.execute("root", 1, Some(root), revoke_role("alice", "root"));
@@ -241,8 +241,8 @@ fn admin_call_by_a_user_who_never_was_an_admin_violates_p16() {
 }
 
 #[test]
-fn denying_users_their_own_role_list_violates_p16() {
-    let (mut script, _) = HistoryScript::with_auth();
+fn users_must_be_allowed_to_list_their_own_roles() {
+    let (mut script, _) = TestHistoryBuilder::with_auth();
     let alice = script.log_in("alice", 2, "alice", "old");
     let user = "alice".into();
     let call = script.invoke("alice", 2, Some(alice), Op::UserGet { user });
@@ -259,7 +259,7 @@ fn history_with_response(
     op: Op,
     response: Result<Reply, Refusal>,
 ) -> (History, u64) {
-    let (mut script, root) = HistoryScript::with_auth();
+    let (mut script, root) = TestHistoryBuilder::with_auth();
     let token = match user_name {
         "" => None,
         "root" => Some(root),
@@ -275,7 +275,7 @@ fn history_with_response(
 const MOVE_LEADER: Op = Op::MoveLeader { to: 2 };
 
 #[test]
-fn cluster_queries_need_authentication_and_maintenance_needs_an_admin() {
+fn cluster_queries_need_a_login_and_maintenance_calls_need_an_admin() {
     let done = Ok(Reply::default());
     let rows = [
         ("root", MOVE_LEADER, done.clone()),
@@ -300,7 +300,7 @@ fn cluster_queries_need_authentication_and_maintenance_needs_an_admin() {
 }
 
 #[test]
-fn wrong_access_decision_for_a_maintenance_call_is_a_violation() {
+fn wrongly_allowing_or_denying_a_maintenance_call_is_a_violation() {
     let done = Ok(Reply::default());
     let rows = [
         (
@@ -352,7 +352,7 @@ fn wrong_access_decision_for_a_maintenance_call_is_a_violation() {
 }
 
 #[test]
-fn wrongly_allowed_txn_is_classified_by_the_permission_it_lacked() {
+fn verdict_for_a_wrongly_allowed_txn_depends_on_the_missing_permission() {
     let nested = |op: Op| Op::Txn {
         compare: vec![],
         success: vec![Op::Txn {

@@ -8,7 +8,7 @@ use crate::record::{Op, Reply};
 
 #[test]
 fn linearizable_read_must_not_be_stale() {
-    let mut script = HistoryScript::new();
+    let mut script = TestHistoryBuilder::new();
     script.execute("a", 1, None, put("x", "1"));
     let old = script.index();
     let write = script.execute("a", 1, None, put("x", "2"));
@@ -24,7 +24,7 @@ fn linearizable_read_must_not_be_stale() {
 #[test]
 fn read_concurrent_with_a_write_may_see_either_value() {
     for index in [2, 3] {
-        let mut script = HistoryScript::new();
+        let mut script = TestHistoryBuilder::new();
         script.execute("a", 1, None, put("x", "1"));
         let read = script.invoke("b", 2, None, get("x"));
         script.execute("a", 1, None, put("x", "2"));
@@ -36,7 +36,7 @@ fn read_concurrent_with_a_write_may_see_either_value() {
 
 #[test]
 fn linearizable_reads_must_be_monotonic() {
-    let mut script = HistoryScript::new();
+    let mut script = TestHistoryBuilder::new();
     script.execute("a", 1, None, put("x", "1"));
     let slow = script.invoke("a", 1, None, put("x", "2"));
     let request = script.propose(slow);
@@ -48,8 +48,8 @@ fn linearizable_reads_must_be_monotonic() {
 }
 
 #[test]
-fn read_allowed_by_stale_state_after_a_revocation_is_a_violation() {
-    let (mut script, root) = HistoryScript::with_auth();
+fn linearizable_read_must_not_succeed_with_an_already_revoked_permission() {
+    let (mut script, root) = TestHistoryBuilder::with_auth();
     let alice = script.log_in("alice", 2, "alice", "old");
     let old = script.index();
     let revocation = script.execute("root", 1, Some(root), revoke_role("alice", "app"));
@@ -59,8 +59,8 @@ fn read_allowed_by_stale_state_after_a_revocation_is_a_violation() {
 }
 
 #[test]
-fn read_denied_by_stale_state_after_a_grant_is_a_violation() {
-    let (mut script, root) = HistoryScript::with_auth();
+fn linearizable_read_must_not_be_denied_after_permission_was_granted() {
+    let (mut script, root) = TestHistoryBuilder::with_auth();
     script.execute("root", 1, Some(root), user_add("bob", "b"));
     let bob = script.log_in("bob", 2, "bob", "b");
     let old = script.index();
@@ -75,8 +75,8 @@ fn read_denied_by_stale_state_after_a_grant_is_a_violation() {
 }
 
 #[test]
-fn read_allowed_by_stale_state_after_a_password_change_is_a_violation() {
-    let (mut script, root) = HistoryScript::with_auth();
+fn linearizable_read_must_reject_a_token_after_a_password_change() {
+    let (mut script, root) = TestHistoryBuilder::with_auth();
     let alice = script.log_in("alice", 2, "alice", "old");
     let old = script.index();
     let change = script.execute("root", 1, Some(root), change_password("alice", "new"));
@@ -90,8 +90,8 @@ fn read_allowed_by_stale_state_after_a_password_change_is_a_violation() {
 }
 
 #[test]
-fn serializable_read_may_be_stale_if_it_matches_a_single_past_state() {
-    let (mut script, root) = HistoryScript::with_auth();
+fn serializable_read_may_return_a_consistent_past_state() {
+    let (mut script, root) = TestHistoryBuilder::with_auth();
     let alice = script.log_in("alice", 2, "alice", "old");
     script.execute("alice", 2, Some(alice), put("/app/x", "1"));
     script.lagging.insert(3);
@@ -108,7 +108,7 @@ fn serializable_read_may_be_stale_if_it_matches_a_single_past_state() {
 
 #[test]
 fn serializable_read_must_not_combine_old_permissions_with_new_data() {
-    let (mut script, root) = HistoryScript::with_auth();
+    let (mut script, root) = TestHistoryBuilder::with_auth();
     let alice = script.log_in("alice", 2, "alice", "old");
     let revocation = script.execute("root", 1, Some(root), revoke_role("alice", "app"));
     script.execute("root", 1, Some(root), put("/app/x", "secret"));
@@ -127,7 +127,7 @@ fn serializable_read_must_not_combine_old_permissions_with_new_data() {
 
 #[test]
 fn serializable_reads_on_a_member_must_be_monotonic_across_restarts() {
-    let mut script = HistoryScript::new();
+    let mut script = TestHistoryBuilder::new();
     script.execute("a", 1, None, put("x", "1"));
     script.execute("a", 1, None, put("x", "2"));
     script.read_at("b", 3, None, local_get("x"), 3);
@@ -139,7 +139,7 @@ fn serializable_reads_on_a_member_must_be_monotonic_across_restarts() {
         &["had already served index 3"],
     );
 
-    let mut script = HistoryScript::new();
+    let mut script = TestHistoryBuilder::new();
     script.execute("a", 1, None, put("x", "1"));
     script.execute("a", 1, None, put("x", "2"));
     script.read_at("b", 3, None, local_get("x"), 3);
@@ -154,9 +154,9 @@ fn serializable_reads_on_a_member_must_be_monotonic_across_restarts() {
 }
 
 #[test]
-fn reads_in_flight_during_a_restart_must_be_monotonic() {
+fn serializable_reads_stay_monotonic_when_a_restart_overlaps_a_read() {
     let twice_written = || {
-        let mut script = HistoryScript::new();
+        let mut script = TestHistoryBuilder::new();
         script.execute("a", 1, None, put("x", "1"));
         script.execute("a", 1, None, put("x", "2"));
         script
@@ -190,8 +190,8 @@ fn reads_in_flight_during_a_restart_must_be_monotonic() {
 }
 
 #[test]
-fn member_must_not_serve_an_index_that_it_has_not_applied() {
-    let mut script = HistoryScript::new();
+fn member_must_not_serve_a_read_from_an_unapplied_log_index() {
+    let mut script = TestHistoryBuilder::new();
     script.lagging.insert(3);
     script.execute("a", 1, None, put("x", "1"));
     let call = script.read_at("b", 3, None, get("x"), 2);
@@ -205,7 +205,7 @@ fn member_must_not_serve_an_index_that_it_has_not_applied() {
 
 #[test]
 fn read_with_wrong_content_violates_linearizability() {
-    let mut script = HistoryScript::new();
+    let mut script = TestHistoryBuilder::new();
     script.execute("a", 1, None, put("x", "1"));
     let call = script.invoke("b", 2, None, get("x"));
     let _ = script.serve(call, 2);
@@ -219,8 +219,8 @@ fn read_with_wrong_content_violates_linearizability() {
 }
 
 #[test]
-fn read_without_permission_violates_p12() {
-    let (mut script, _) = HistoryScript::with_auth();
+fn allowing_a_read_without_permission_is_a_violation() {
+    let (mut script, _) = TestHistoryBuilder::with_auth();
     let alice = script.log_in("alice", 2, "alice", "old");
     let call = script.invoke("alice", 2, Some(alice), get("/other"));
     let index = script.index();
@@ -240,9 +240,9 @@ fn read_without_permission_violates_p12() {
 }
 
 #[test]
-fn rejection_with_no_recorded_index_must_fit_some_state_during_the_call() {
+fn error_must_be_correct_at_some_moment_during_the_call() {
     let check = |refusal, revokes: bool| {
-        let (mut script, root) = HistoryScript::with_auth();
+        let (mut script, root) = TestHistoryBuilder::with_auth();
         let alice = script.log_in("alice", 2, "alice", "old");
         let call = script.invoke("alice", 2, Some(alice), get("/app/x"));
         if revokes {
@@ -262,8 +262,8 @@ fn rejection_with_no_recorded_index_must_fit_some_state_during_the_call() {
 }
 
 #[test]
-fn user_list_with_an_extra_name_violates_linearizability() {
-    let (mut script, root) = HistoryScript::with_auth();
+fn user_list_response_with_an_extra_user_violates_linearizability() {
+    let (mut script, root) = TestHistoryBuilder::with_auth();
     let call = script.invoke("root", 1, Some(root), Op::UserList {});
     let index = script.index();
     let answer = script.serve(call, index);
@@ -276,7 +276,7 @@ fn user_list_with_an_extra_name_violates_linearizability() {
 
 #[test]
 fn response_with_no_recorded_log_index_gives_an_undecided_verdict() {
-    let mut script = HistoryScript::new();
+    let mut script = TestHistoryBuilder::new();
     let call = script.invoke("b", 2, None, get("x"));
     let reply = Reply {
         revision: 1,
@@ -287,9 +287,9 @@ fn response_with_no_recorded_log_index_gives_an_undecided_verdict() {
 }
 
 #[test]
-fn read_retried_more_than_eight_times_violates_p17() {
+fn read_evaluated_more_than_eight_times_is_a_violation() {
     for decisions in [8, 9] {
-        let (mut script, _) = HistoryScript::with_auth();
+        let (mut script, _) = TestHistoryBuilder::with_auth();
         let call = script.invoke("nobody", 2, None, get("/app/x"));
         let index = script.index();
         for _ in 0..decisions {
@@ -315,7 +315,7 @@ fn read_at_a_compacted_revision_must_be_rejected() {
         count_only: false,
         in_parts: false,
     };
-    let mut script = HistoryScript::new();
+    let mut script = TestHistoryBuilder::new();
     for value in ["1", "2", "3"] {
         script.execute("a", 1, None, put("x", value));
     }

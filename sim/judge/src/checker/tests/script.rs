@@ -15,12 +15,12 @@ use std::collections::{BTreeMap, BTreeSet};
 pub(super) const MEMBERS: u64 = 3;
 
 /// The response that the fake cluster of a test history gives to a call.
-pub(super) type ScriptResponse = Result<Reply, Refusal>;
+pub(super) type FakeClusterResponse = Result<Reply, Refusal>;
 
 /// Builds a history for a test. The builder imitates a cluster of three members, and records the events that such a
 /// cluster would produce.
 #[derive(Clone)]
-pub(super) struct HistoryScript {
+pub(super) struct TestHistoryBuilder {
     /// State of the reference model after each log entry. The position in the vector is the log index.
     pub(super) states: Vec<ReferenceModel>,
     pub(super) events: Vec<Event>,
@@ -41,17 +41,17 @@ pub(super) struct HistoryScript {
     applied: BTreeMap<u64, u64>,
 }
 
-impl HistoryScript {
+impl TestHistoryBuilder {
     /// Creates a history builder for a new fake cluster, with the default token TTL and the default limits on the
     /// number of tokens.
-    pub(super) fn new() -> HistoryScript {
-        HistoryScript::with_rules(TokenRules::default())
+    pub(super) fn new() -> TestHistoryBuilder {
+        TestHistoryBuilder::with_rules(TokenRules::default())
     }
 
     /// Creates a history builder for a new fake cluster. `rules` sets the token TTL and the limits on the number of
     /// tokens.
-    pub(super) fn with_rules(rules: TokenRules) -> HistoryScript {
-        let mut script = HistoryScript {
+    pub(super) fn with_rules(rules: TokenRules) -> TestHistoryBuilder {
+        let mut script = TestHistoryBuilder {
             states: vec![ReferenceModel::with_rules(rules)],
             events: Vec::new(),
             lagging: BTreeSet::new(),
@@ -78,14 +78,14 @@ impl HistoryScript {
     ///
     /// User `root` has password `r`. User `alice` has password `old` and the role `app`, which may read and write all
     /// keys under `/app/`.
-    pub(super) fn with_auth() -> (HistoryScript, u64) {
-        HistoryScript::with_auth_and_rules(TokenRules::default())
+    pub(super) fn with_auth() -> (TestHistoryBuilder, u64) {
+        TestHistoryBuilder::with_auth_and_rules(TokenRules::default())
     }
 
     /// Creates a history builder for a fake cluster that has auth enabled. `rules` sets the token TTL and the limits on
     /// the number of tokens. Returns the builder and the call number of root's login.
-    pub(super) fn with_auth_and_rules(rules: TokenRules) -> (HistoryScript, u64) {
-        let mut script = HistoryScript::with_rules(rules);
+    pub(super) fn with_auth_and_rules(rules: TokenRules) -> (TestHistoryBuilder, u64) {
+        let mut script = TestHistoryBuilder::with_rules(rules);
         for op in setup() {
             script.execute("root", 1, None, op);
         }
@@ -136,13 +136,13 @@ impl HistoryScript {
     }
 
     /// Commits the proposal `request_id`, and accepts or rejects it as the reference model does.
-    pub(super) fn commit(&mut self, request_id: u64) -> ScriptResponse {
+    pub(super) fn commit(&mut self, request_id: u64) -> FakeClusterResponse {
         let revision = self.model().accounts().revision();
         self.commit_stamped(request_id, revision)
     }
 
     /// Commits the proposal `request_id` in a log entry whose header carries the auth revision `revision`.
-    pub(super) fn commit_stamped(&mut self, request_id: u64, revision: u64) -> ScriptResponse {
+    pub(super) fn commit_stamped(&mut self, request_id: u64, revision: u64) -> FakeClusterResponse {
         self.commit_from(request_id, revision, true)
     }
 
@@ -156,7 +156,7 @@ impl HistoryScript {
         request_id: u64,
         revision: u64,
         named: bool,
-    ) -> ScriptResponse {
+    ) -> FakeClusterResponse {
         let (_, token, op) = self.calls[&self.requests[&request_id]].clone();
         let token = token.filter(|_| named);
         let caller = token.map_or(Caller::Anonymous, |login| Caller::Bearer { login });
@@ -171,8 +171,8 @@ impl HistoryScript {
         &mut self,
         request_id: u64,
         revision: u64,
-        answer: ScriptResponse,
-    ) -> ScriptResponse {
+        answer: FakeClusterResponse,
+    ) -> FakeClusterResponse {
         let token = self.calls[&self.requests[&request_id]].1;
         self.commit_named(request_id, revision, answer, token)
     }
@@ -183,9 +183,9 @@ impl HistoryScript {
         &mut self,
         request_id: u64,
         revision: u64,
-        answer: ScriptResponse,
+        answer: FakeClusterResponse,
         token: Option<u64>,
-    ) -> ScriptResponse {
+    ) -> FakeClusterResponse {
         let call = self.requests[&request_id];
         let op = self.calls[&call].2.clone();
         let index = self.index() + 1;
@@ -402,7 +402,7 @@ impl HistoryScript {
 
     /// Records that `call` was answered from the state at log index `index`, and returns the response that the
     /// reference model expects there.
-    pub(super) fn serve(&mut self, call: u64, index: u64) -> ScriptResponse {
+    pub(super) fn serve(&mut self, call: u64, index: u64) -> FakeClusterResponse {
         let (member, token, op) = self.calls[&call].clone();
         self.push(What::Served {
             member,
@@ -413,7 +413,7 @@ impl HistoryScript {
         self.states[usize::try_from(index).unwrap()].read(caller, &op)
     }
 
-    pub(super) fn respond(&mut self, call: u64, answer: ScriptResponse) {
+    pub(super) fn respond(&mut self, call: u64, answer: FakeClusterResponse) {
         let outcome = match answer {
             Ok(reply) => Outcome::Ok(Box::new(reply)),
             Err(refusal) => refused(self.client_error(call, refusal)),
@@ -536,7 +536,7 @@ impl HistoryScript {
     }
 }
 
-/// Returns the calls with which [`HistoryScript::with_auth`] sets up users and enables auth.
+/// Returns the calls with which [`TestHistoryBuilder::with_auth`] sets up users and enables auth.
 pub(super) fn setup() -> Vec<Op> {
     vec![
         user_add("root", "r"),

@@ -8,8 +8,8 @@ use crate::judgement::assess;
 use crate::record::What;
 
 #[test]
-fn read_matching_another_index_than_the_reported_one_is_undecided() {
-    let (mut script, _) = HistoryScript::with_auth();
+fn misreported_log_index_of_a_read_gives_an_undecided_verdict() {
+    let (mut script, _) = TestHistoryBuilder::with_auth();
     let alice = script.log_in("alice", 2, "alice", "old");
     let old = script.index();
     script.execute("alice", 2, Some(alice), put("/app/x", "1"));
@@ -23,8 +23,8 @@ fn read_matching_another_index_than_the_reported_one_is_undecided() {
 }
 
 #[test]
-fn read_from_an_older_index_than_the_member_already_served_violates_p4() {
-    let (mut script, _) = HistoryScript::with_auth();
+fn member_serving_older_data_than_it_served_before_is_a_violation() {
+    let (mut script, _) = TestHistoryBuilder::with_auth();
     let alice = script.log_in("alice", 2, "alice", "old");
     let old = script.index();
     script.execute("alice", 2, Some(alice), put("/app/x", "1"));
@@ -38,8 +38,8 @@ fn read_from_an_older_index_than_the_member_already_served_violates_p4() {
 }
 
 #[test]
-fn read_from_an_index_that_the_member_has_not_applied_violates_p4() {
-    let (mut script, _) = HistoryScript::with_auth();
+fn serving_a_read_from_an_unapplied_log_index_is_a_violation() {
+    let (mut script, _) = TestHistoryBuilder::with_auth();
     let alice = script.log_in("alice", 2, "alice", "old");
     let old = script.index();
     script.lagging.insert(3);
@@ -60,8 +60,8 @@ fn read_from_an_index_that_the_member_has_not_applied_violates_p4() {
 }
 
 #[test]
-fn verdict_mentions_that_a_read_returned_data_written_after_revocation() {
-    let (mut script, root) = HistoryScript::with_auth();
+fn verdict_says_when_a_read_disclosed_data_written_after_a_revocation() {
+    let (mut script, root) = TestHistoryBuilder::with_auth();
     let alice = script.log_in("alice", 2, "alice", "old");
     let revocation = script.execute("root", 1, Some(root), revoke_role("alice", "app"));
     let lost = script.index();
@@ -88,7 +88,7 @@ fn stale_read_history(
     healed: bool,
     revoking_op: crate::record::Op,
 ) -> (crate::record::History, u64) {
-    let (mut script, root) = HistoryScript::with_auth();
+    let (mut script, root) = TestHistoryBuilder::with_auth();
     let alice = script.log_in("alice", 2, "alice", "old");
     script.lagging.insert(3);
     let old = script.index();
@@ -105,7 +105,7 @@ fn stale_read_history(
 }
 
 #[test]
-fn staleness_is_measured_from_when_the_revocation_was_acknowledged() {
+fn revoked_access_duration_is_measured_from_the_acknowledged_revocation() {
     for revoking_op in [
         revoke_role("alice", "app"),
         change_password("alice", "new"),

@@ -7,8 +7,8 @@ use crate::record::{History, Installed, What};
 
 /// Builds a history in which member 3 misses two writes and then installs a snapshot. Returns the history builder and
 /// the call number of the second write.
-fn script_with_snapshot() -> (HistoryScript, u64) {
-    let mut script = HistoryScript::new();
+fn script_with_snapshot() -> (TestHistoryBuilder, u64) {
+    let mut script = TestHistoryBuilder::new();
     script.lagging.insert(3);
     script.execute("a", 1, None, put("x", "1"));
     let call = script.execute("a", 1, None, put("x", "2"));
@@ -17,7 +17,7 @@ fn script_with_snapshot() -> (HistoryScript, u64) {
     (script, call)
 }
 
-fn change(script: HistoryScript, change: fn(&mut Installed)) -> History {
+fn change(script: TestHistoryBuilder, change: fn(&mut Installed)) -> History {
     let mut history = script.history();
     for event in &mut history.events {
         if let What::Installed(installed) = &mut event.what {
@@ -46,7 +46,7 @@ fn member_may_skip_entries_only_by_installing_a_snapshot() {
 }
 
 #[test]
-fn installed_snapshot_must_match_the_log_at_its_index() {
+fn installed_snapshot_must_match_the_state_at_its_log_index() {
     type SnapshotCorruption = fn(&mut Installed);
     let changes: [(&str, SnapshotCorruption); 5] = [
         ("digest", |installed| installed.digest += 1),
@@ -79,13 +79,13 @@ fn snapshot_must_advance_the_applied_index() {
 }
 
 #[test]
-fn snapshot_at_an_index_that_no_member_applied_is_undecided() {
+fn snapshot_of_a_never_applied_index_gives_an_undecided_verdict() {
     let history = change(script_with_snapshot().0, |installed| installed.index += 7);
     assert_undecided(&history, "no member recorded that index");
 }
 
 #[test]
-fn serializable_read_must_not_be_older_than_an_installed_snapshot() {
+fn serializable_read_must_not_return_data_older_than_an_installed_snapshot() {
     for (index, is_correct) in [(3, true), (1, false)] {
         let (mut script, _) = script_with_snapshot();
         let first = script.invoke("b", 3, None, local_get("x"));

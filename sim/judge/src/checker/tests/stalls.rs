@@ -6,8 +6,11 @@ use crate::record::{Op, What};
 
 /// Builds a history in which member 3 lags although no fault is active. The member applies no log entries for `ms`
 /// milliseconds. The function calls `prepare` at the start of this period, so that a test can add its own events.
-fn script_with_lagging_member(ms: u64, prepare: impl Fn(&mut HistoryScript)) -> HistoryScript {
-    let mut script = HistoryScript::new();
+fn script_with_lagging_member(
+    ms: u64,
+    prepare: impl Fn(&mut TestHistoryBuilder),
+) -> TestHistoryBuilder {
+    let mut script = TestHistoryBuilder::new();
     script.push(What::Healed);
     script.lagging.insert(3);
     prepare(&mut script);
@@ -17,12 +20,12 @@ fn script_with_lagging_member(ms: u64, prepare: impl Fn(&mut HistoryScript)) -> 
     script
 }
 
-fn fault(what: &str) -> impl Fn(&mut HistoryScript) {
+fn fault(what: &str) -> impl Fn(&mut TestHistoryBuilder) {
     move |script| script.push(What::Fault { what: what.into() })
 }
 
 #[test]
-fn running_member_that_stops_applying_log_entries_violates_p17() {
+fn running_member_that_stops_applying_log_entries_is_a_violation() {
     let words = ["n3 is stalled", "index 1 ", "reached index 3"];
     assert_violates(
         &script_with_lagging_member(7_000, |_| {}).history(),
@@ -43,7 +46,7 @@ fn running_member_that_stops_applying_log_entries_violates_p17() {
 }
 
 #[test]
-fn stopped_or_removed_member_need_not_make_progress() {
+fn stopped_or_removed_member_is_not_reported_as_stalled() {
     for end in [
         "kill n3",
         "n3 stopped for its disk: it is full",

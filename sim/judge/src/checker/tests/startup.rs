@@ -10,8 +10,8 @@ use crate::record::{HealthProbe, Op, Outcome, Reply, What};
 /// not yet contain the put.
 ///
 /// Returns the history builder, the call number of root's login, and the member's applied index after the restart.
-fn restarted_behind_own_write() -> (HistoryScript, u64, u64) {
-    let (mut script, root) = HistoryScript::with_auth();
+fn restarted_behind_own_write() -> (TestHistoryBuilder, u64, u64) {
+    let (mut script, root) = TestHistoryBuilder::with_auth();
     let old = script.index();
     script.execute("root", 3, Some(root), put("/app/x", "1"));
     script.push(What::Started {
@@ -21,7 +21,7 @@ fn restarted_behind_own_write() -> (HistoryScript, u64, u64) {
     (script, root, old)
 }
 
-fn answer(script: &mut HistoryScript, token: Option<u64>, op: Op, reply: Reply) -> u64 {
+fn answer(script: &mut TestHistoryBuilder, token: Option<u64>, op: Op, reply: Reply) -> u64 {
     let call = script.invoke("root", 3, token, op);
     script.respond(call, Ok(reply));
     call
@@ -62,8 +62,8 @@ fn restarted_member_that_has_not_caught_up_is_live_but_not_ready() {
 
 /// Builds a history in which member 3 answers `op` from its latest state. The function passes the correct response and
 /// its log index to `change`, which may modify the response. Returns the history builder and the call number.
-fn changed_answer(op: Op, change: impl FnOnce(&mut Reply, u64)) -> (HistoryScript, u64) {
-    let (mut script, root) = HistoryScript::with_auth();
+fn changed_answer(op: Op, change: impl FnOnce(&mut Reply, u64)) -> (TestHistoryBuilder, u64) {
+    let (mut script, root) = TestHistoryBuilder::with_auth();
     let index = script.index();
     let call = script.invoke("root", 3, Some(root), op);
     let mut reply = script.serve(call, index).unwrap();
@@ -73,7 +73,7 @@ fn changed_answer(op: Op, change: impl FnOnce(&mut Reply, u64)) -> (HistoryScrip
 }
 
 #[test]
-fn status_must_report_an_applied_index_that_the_member_had() {
+fn status_response_must_report_the_members_actual_applied_index() {
     let (script, _) = changed_answer(Op::Status {}, |reply, index| {
         reply.count = index.cast_signed()
     });
@@ -106,8 +106,8 @@ fn member_list_must_contain_every_member() {
 }
 
 #[test]
-fn voting_member_must_not_reject_a_request_as_a_learner() {
-    let (mut script, root) = HistoryScript::with_auth();
+fn voting_member_must_not_return_the_error_meant_for_learners() {
+    let (mut script, root) = TestHistoryBuilder::with_auth();
     let call = script.invoke("root", 3, Some(root), put("/app/x", "1"));
     let outcome = Outcome::Refused {
         code: "FailedPrecondition".into(),
@@ -119,7 +119,7 @@ fn voting_member_must_not_reject_a_request_as_a_learner() {
 
 #[test]
 fn lagging_member_must_not_reject_a_valid_token_on_a_serializable_read() {
-    let (mut script, _) = HistoryScript::with_auth();
+    let (mut script, _) = TestHistoryBuilder::with_auth();
     script.lagging.insert(3);
     let alice = script.log_in("alice", 2, "alice", "old");
     let call = script.invoke("alice", 3, Some(alice), local_get("/app/x"));
@@ -133,9 +133,9 @@ fn lagging_member_must_not_reject_a_valid_token_on_a_serializable_read() {
 }
 
 #[test]
-fn election_observer_must_receive_every_leader_in_order() {
+fn observe_rpc_must_deliver_every_election_leader_in_order() {
     for (skipped, expected_text) in [(0, None), (1, Some(", expected"))] {
-        let (mut script, root) = HistoryScript::with_auth();
+        let (mut script, root) = TestHistoryBuilder::with_auth();
         let call = script.invoke(
             "observer",
             3,

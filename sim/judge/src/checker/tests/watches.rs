@@ -26,26 +26,26 @@ fn change(revision: i64, key: &str, value: &str) -> Change {
 }
 
 /// An open watch in a hand-written test history.
-struct ScriptedWatch {
+struct WatchInTestHistory {
     call: u64,
     revision: i64,
 }
 
-impl ScriptedWatch {
+impl WatchInTestHistory {
     /// Opens a watch on member 2, at that member's latest state.
-    fn open(script: &mut HistoryScript, token: Option<u64>, op: Op) -> ScriptedWatch {
+    fn open(script: &mut TestHistoryBuilder, token: Option<u64>, op: Op) -> WatchInTestHistory {
         let call = script.invoke("watcher", 2, token, op);
         let index = script.applied(2);
         let revision = script
             .serve(call, index)
             .expect("the watch is permitted")
             .revision;
-        ScriptedWatch { call, revision }
+        WatchInTestHistory { call, revision }
     }
 
     /// Records that the watch received `changes` and then ended. If `ended` holds an error, the member cancelled the
     /// watch with this error. If `ended` is `None`, the watch's stream broke.
-    fn end(&self, script: &mut HistoryScript, changes: Vec<Change>, ended: Option<Refusal>) {
+    fn end(&self, script: &mut TestHistoryBuilder, changes: Vec<Change>, ended: Option<Refusal>) {
         let ended = ended.map(|refusal| format!("etcdserver: {}", refusal.text()).into());
         let left = false;
         self.finish(
@@ -60,7 +60,7 @@ impl ScriptedWatch {
 
     /// Records that the watch ends normally. The client receives `changes`, and closes the watch itself when the
     /// planned watch duration is over.
-    fn leave(&self, script: &mut HistoryScript, changes: Vec<Change>) {
+    fn leave(&self, script: &mut TestHistoryBuilder, changes: Vec<Change>) {
         let left = true;
         let watched = Watched {
             changes,
@@ -70,7 +70,7 @@ impl ScriptedWatch {
         self.finish(script, watched);
     }
 
-    fn finish(&self, script: &mut HistoryScript, watched: Watched) {
+    fn finish(&self, script: &mut TestHistoryBuilder, watched: Watched) {
         let reply = Reply {
             revision: self.revision,
             watched: Some(Box::new(watched)),
@@ -82,10 +82,10 @@ impl ScriptedWatch {
 
 /// Builds a history in which alice opens a watch. A key in the watched range is written, her role is revoked, and the
 /// key is written again. Returns the history builder, the watch, and the number of the call that revoked the role.
-fn watch_with_revocation() -> (HistoryScript, ScriptedWatch, u64) {
-    let (mut script, root) = HistoryScript::with_auth();
+fn watch_with_revocation() -> (TestHistoryBuilder, WatchInTestHistory, u64) {
+    let (mut script, root) = TestHistoryBuilder::with_auth();
     let alice = script.log_in("alice", 1, "alice", "old");
-    let watching = ScriptedWatch::open(&mut script, Some(alice), watch("/app/", "/app0"));
+    let watching = WatchInTestHistory::open(&mut script, Some(alice), watch("/app/", "/app0"));
     script.execute("root", 1, Some(root), put("/app/x", "1"));
     script.execute("root", 1, Some(root), put("/other", "1"));
     let revocation = script.execute("root", 1, Some(root), revoke_role("alice", "app"));
@@ -123,11 +123,11 @@ fn watch_must_end_when_its_permission_is_revoked() {
 }
 
 #[test]
-fn password_change_or_reenabling_auth_ends_a_watch() {
+fn watch_ends_after_a_password_change_or_after_auth_is_reenabled() {
     for changes_password in [true, false] {
-        let (mut script, root) = HistoryScript::with_auth();
+        let (mut script, root) = TestHistoryBuilder::with_auth();
         let alice = script.log_in("alice", 1, "alice", "old");
-        let watching = ScriptedWatch::open(&mut script, Some(alice), watch("/app/x", ""));
+        let watching = WatchInTestHistory::open(&mut script, Some(alice), watch("/app/x", ""));
         if changes_password {
             script.execute("root", 1, Some(root), change_password("alice", "new"));
         } else {
@@ -147,10 +147,10 @@ fn password_change_or_reenabling_auth_ends_a_watch() {
 }
 
 #[test]
-fn watch_cancelled_without_a_reason_violates_p13() {
-    let (mut script, root) = HistoryScript::with_auth();
+fn cancelling_a_watch_that_still_has_permission_is_a_violation() {
+    let (mut script, root) = TestHistoryBuilder::with_auth();
     let alice = script.log_in("alice", 1, "alice", "old");
-    let watching = ScriptedWatch::open(&mut script, Some(alice), watch("/app/x", ""));
+    let watching = WatchInTestHistory::open(&mut script, Some(alice), watch("/app/x", ""));
     script.execute("root", 1, Some(root), user_add("bob", "1"));
     watching.end(&mut script, vec![], Some(Refusal::PermissionDenied));
     assert_violates(
@@ -163,8 +163,8 @@ fn watch_cancelled_without_a_reason_violates_p13() {
 
 #[test]
 fn anonymous_watch_ends_when_auth_is_enabled() {
-    let mut script = HistoryScript::new();
-    let watching = ScriptedWatch::open(&mut script, None, watch("a", "\0"));
+    let mut script = TestHistoryBuilder::new();
+    let watching = WatchInTestHistory::open(&mut script, None, watch("a", "\0"));
     script.execute("root", 1, None, put("b", "1"));
     for op in setup() {
         script.execute("root", 1, None, op);
@@ -198,8 +198,8 @@ fn watch_must_receive_every_change_once_and_in_order() {
         ),
     ];
     for (received, defect) in rows {
-        let (mut script, root) = HistoryScript::with_auth();
-        let watching = ScriptedWatch::open(&mut script, Some(root), watch("/app/", "/app0"));
+        let (mut script, root) = TestHistoryBuilder::with_auth();
+        let watching = WatchInTestHistory::open(&mut script, Some(root), watch("/app/", "/app0"));
         for Change { key, value, .. } in &written {
             let value = value.as_deref().unwrap_or_default();
             script.execute("root", 1, Some(root), put(key, value));
@@ -215,8 +215,8 @@ fn watch_must_receive_every_change_once_and_in_order() {
 
 /// Builds a history without faults. Alice opens a watch, a key is written, and her role is revoked. Then `after_ms`
 /// milliseconds pass. Returns the history builder, the watch, and the number of the call that revoked the role.
-fn watch_on_stable_cluster(after_ms: u64) -> (HistoryScript, ScriptedWatch, u64) {
-    let (mut script, root) = HistoryScript::with_auth();
+fn watch_on_stable_cluster(after_ms: u64) -> (TestHistoryBuilder, WatchInTestHistory, u64) {
+    let (mut script, root) = TestHistoryBuilder::with_auth();
     script.push(What::Role {
         member: 1,
         term: 1,
@@ -224,7 +224,7 @@ fn watch_on_stable_cluster(after_ms: u64) -> (HistoryScript, ScriptedWatch, u64)
     });
     script.wait_ms(3000);
     let alice = script.log_in("alice", 1, "alice", "old");
-    let watching = ScriptedWatch::open(&mut script, Some(alice), watch("/app/", "/app0"));
+    let watching = WatchInTestHistory::open(&mut script, Some(alice), watch("/app/", "/app0"));
     script.execute("root", 1, Some(root), put("/app/x", "1"));
     let revocation = script.execute("root", 1, Some(root), revoke_role("alice", "app"));
     script.wait_ms(after_ms);
@@ -232,7 +232,7 @@ fn watch_on_stable_cluster(after_ms: u64) -> (HistoryScript, ScriptedWatch, u64)
 }
 
 #[test]
-fn connected_watch_must_receive_events_and_cancellation_in_time() {
+fn open_watch_must_receive_its_events_and_its_cancellation_in_time() {
     let received = || vec![change(2, "/app/x", "1")];
     for after_ms in [1900, 2100] {
         let is_late = after_ms > 2000;
@@ -269,12 +269,12 @@ fn connected_watch_must_receive_events_and_cancellation_in_time() {
 
 #[test]
 fn watch_must_not_be_created_without_permission() {
-    let (mut script, _) = HistoryScript::with_auth();
+    let (mut script, _) = TestHistoryBuilder::with_auth();
     let alice = script.log_in("alice", 1, "alice", "old");
     let index = script.index();
     script.read_at("alice", 2, Some(alice), watch("/b", ""), index);
     assert_passes(&script.history());
-    let (mut script, root) = HistoryScript::with_auth();
+    let (mut script, root) = TestHistoryBuilder::with_auth();
     // This write advances the revision. Otherwise, the watch could have been created before auth was enabled.
     script.execute("root", 1, Some(root), put("/app/x", "1"));
     let alice = script.log_in("alice", 1, "alice", "old");
@@ -297,11 +297,11 @@ fn watch_must_not_be_created_without_permission() {
 }
 
 #[test]
-fn watch_ends_even_if_its_member_learns_of_the_revocation_by_snapshot() {
+fn watch_must_end_when_a_snapshot_contains_the_revocation_of_its_permission() {
     for granted_again in [true, false] {
-        let (mut script, root) = HistoryScript::with_auth();
+        let (mut script, root) = TestHistoryBuilder::with_auth();
         let alice = script.log_in("alice", 1, "alice", "old");
-        let watching = ScriptedWatch::open(&mut script, Some(alice), watch("/app/x", ""));
+        let watching = WatchInTestHistory::open(&mut script, Some(alice), watch("/app/x", ""));
         script.lagging.insert(2);
         let revoked = script.execute("root", 1, Some(root), revoke_role("alice", "app"));
         script.execute("root", 1, Some(root), put("/app/x", "1"));
@@ -323,16 +323,16 @@ fn watch_ends_even_if_its_member_learns_of_the_revocation_by_snapshot() {
 
 #[test]
 fn watch_with_unknown_outcome_is_not_a_violation() {
-    let (mut script, root) = HistoryScript::with_auth();
+    let (mut script, root) = TestHistoryBuilder::with_auth();
     let call = script.invoke("root", 2, Some(root), watch("/app/", "/app0"));
     script.time_out(call);
     assert_passes(&script.history());
 }
 
 #[test]
-fn watch_may_fail_as_compacted_only_if_its_next_revision_is_compacted() {
+fn watch_may_get_a_compacted_error_only_for_a_compacted_revision() {
     for start_revision in [3, 4] {
-        let mut script = HistoryScript::new();
+        let mut script = TestHistoryBuilder::new();
         for value in ["1", "2", "3"] {
             script.execute("a", 1, None, put("x", value));
         }
@@ -343,7 +343,7 @@ fn watch_may_fail_as_compacted_only_if_its_next_revision_is_compacted() {
             start_revision,
             for_ms: 1000,
         };
-        let watching = ScriptedWatch::open(&mut script, None, op);
+        let watching = WatchInTestHistory::open(&mut script, None, op);
         watching.end(&mut script, vec![], Some(Refusal::Compacted));
         if start_revision < 4 {
             assert_passes(&script.history());

@@ -9,7 +9,7 @@
 
 mod options;
 
-use super::disturbances::{SLACK_US, UnstablePeriods};
+use super::disturbances::{ClusterInstabilityPeriods, SLACK_US};
 use super::evidence::{ClientCall, EventPosition, IndexedHistory, describe};
 use super::findings::{CheckFindings, PropertyViolation};
 use super::jwt_expiry;
@@ -30,13 +30,13 @@ struct OpenWatch {
     /// Number of auth changes that the reference model had applied when the checker last verified this watch's
     /// permission. The permission needs another check only after this number has changed.
     generation: u64,
-    lost: Option<PermissionLoss>,
+    lost: Option<WatchPermissionLoss>,
 }
 
 /// Records that a watch lost its read permission. It holds the log index and the key-value revision at which this
 /// happened. It also holds the error with which the member must cancel the watch.
 #[derive(Clone, Copy)]
-struct PermissionLoss {
+struct WatchPermissionLoss {
     index: u64,
     /// Highest key-value revision whose events the watch may still receive after it lost its permission.
     revision: i64,
@@ -66,7 +66,7 @@ pub(super) struct WatchChecker {
     /// One element for each compaction. It holds the compaction's log index and the oldest revision that the compaction
     /// kept.
     compactions: Vec<(u64, i64)>,
-    disturbances: UnstablePeriods,
+    disturbances: ClusterInstabilityPeriods,
 }
 
 impl WatchChecker {
@@ -83,7 +83,7 @@ impl WatchChecker {
         } else {
             (
                 snapshot_skips(evidence.history),
-                UnstablePeriods::of(evidence.history),
+                ClusterInstabilityPeriods::of(evidence.history),
             )
         };
         WatchChecker {
@@ -294,7 +294,7 @@ impl OpenWatch {
         // The member cannot tell which skipped writes precede the change, so it may deliver none of them.
         let before = skip.and_then(|skip| pass.evidence.log.entry(skip.from));
         let revision = before.map_or(pass.model.kv_revision(), |entry| entry.applied.kv_revision);
-        self.lost = Some(PermissionLoss {
+        self.lost = Some(WatchPermissionLoss {
             index,
             revision,
             refusal,
@@ -350,8 +350,8 @@ impl OpenWatch {
 
 /// Describes how a watch lost its permission. Returns the text and, if it is known, the number of the call that revoked
 /// the permission.
-fn describe_loss(pass: &ReplayState<'_>, lost: PermissionLoss) -> (String, Option<u64>) {
-    let PermissionLoss { index, refusal, .. } = lost;
+fn describe_loss(pass: &ReplayState<'_>, lost: WatchPermissionLoss) -> (String, Option<u64>) {
+    let WatchPermissionLoss { index, refusal, .. } = lost;
     let by = pass.changes.iter().find(|change| change.index == index);
     let by = by.map(|change| change.call);
     let what = by.map_or_else(

@@ -132,7 +132,7 @@ fn each_syntax_or_content_error_is_reported_with_its_position() {
 }
 
 #[test]
-fn history_with_an_operation_that_the_model_lacks_is_rejected() {
+fn jepsen_history_with_an_unsupported_operation_is_rejected() {
     let text = b"{:process 0 :type :invoke :f :cas :value [1 2]}";
     assert_eq!(
         read_result(text, Some(Object::Register)),

@@ -107,11 +107,11 @@ fn compare_with_brute_force<M: RandomCallGenerator + Default>() {
 }
 
 #[test]
-fn read_write_register_verdicts_match_brute_force() {
+fn search_agrees_with_brute_force_on_register_histories() {
     compare_with_brute_force::<Register>();
 }
 
 #[test]
-fn key_value_verdicts_match_brute_force() {
+fn search_agrees_with_brute_force_on_key_value_histories() {
     compare_with_brute_force::<KeyValue>();
 }

@@ -38,7 +38,7 @@ fn explanation_lists_a_minimal_counterexample() {
 }
 
 #[test]
-fn verdict_is_undecided_without_responses_or_when_the_search_gives_up() {
+fn verdict_is_undecided_if_no_call_returned_or_the_budget_runs_out() {
     let mut history = History::new();
     let none = check(&Register::default(), &history);
     assert_eq!(none.kind, VerdictKind::Undecided);
@@ -63,7 +63,7 @@ fn verdict_is_undecided_without_responses_or_when_the_search_gives_up() {
 }
 
 #[test]
-fn read_of_unwritten_value_is_a_violation_even_if_the_search_gives_up() {
+fn reading_a_never_written_value_is_detected_with_a_tiny_search_budget() {
     let mut history = long_history_with_stale_read();
     let call = history.invoke("late", RegisterCall::read(""));
     history.answer(call, RegisterAnswer::Value("never written".into()));

@@ -2,7 +2,7 @@
 //! lost, and some revisions have no known writer. Each such write needs its own revision, and each such revision needs
 //! a write.
 
-use super::{KeyFacts, KeyObservations};
+use super::{InferredKeyFacts, KeyObservations};
 use crate::model::Keyspace;
 use crate::record::Pair;
 use std::cmp::Reverse;
@@ -70,7 +70,7 @@ impl KeyObservations<'_> {
 /// that the writes of unanswered calls can account for the revisions that no known call created.
 const LOOKAHEAD_REVISIONS: i64 = 300;
 
-impl KeyFacts<'_> {
+impl InferredKeyFacts<'_> {
     /// Returns whether the writes of unanswered calls can still account for the revisions that follow the state `keys`.
     ///
     /// Later reads can show that a key was written although no answered call wrote it. There can also be revisions for

@@ -15,7 +15,7 @@ use std::ops::Bound;
 /// The key-value revision at which a call executed, and whether the call created the next revision. Both facts are
 /// derived from the call's response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct RevisionPosition {
+pub(super) struct RevisionOfCall {
     /// Key-value revision of the store just before the call executed.
     pub(super) revision: i64,
     /// Whether the call changed a key, and thereby created the next key-value revision.
@@ -39,7 +39,7 @@ struct KeyObservations<'h> {
 /// Facts that the clients' responses reveal about all keys: which values each key had, and at which revisions it was
 /// written.
 #[derive(Debug, Default)]
-pub(super) struct KeyFacts<'h> {
+pub(super) struct InferredKeyFacts<'h> {
     keys: BTreeMap<&'h str, KeyObservations<'h>>,
     /// The revisions that are known to have been created by a particular call, in ascending order.
     writes: Vec<i64>,
@@ -57,7 +57,7 @@ pub(super) struct KeyFacts<'h> {
 /// Priority with which the linearization search tries a write of unknown outcome as the next call. The variants are
 /// declared from the highest priority to the lowest, so smaller values are tried first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum WritePriority {
+pub(super) enum WriteSearchPriority {
     /// A later read shows that the key must have been written in this way no later than the given revision. The search
     /// tries such writes first.
     NeededBy(i64),
@@ -71,12 +71,12 @@ pub(super) enum WritePriority {
 
 /// A key-value pair that a read returned but that no call can have written.
 #[derive(Clone, Debug)]
-pub(super) struct PairWithoutWriter {
+pub(super) struct KeyValuePairWithoutWriter {
     pub(super) revision: i64,
     pub(super) key: String,
 }
 
-impl<'h> KeyFacts<'h> {
+impl<'h> InferredKeyFacts<'h> {
     /// Collects the facts that the responses reveal about keys.
     ///
     /// `required` holds the indices of the calls whose responses are used. `optional` holds the indices of the calls of
@@ -86,9 +86,9 @@ impl<'h> KeyFacts<'h> {
         calls: &[ObservedCall<'h>],
         required: &[usize],
         optional: &[usize],
-        at: &[Option<RevisionPosition>],
-    ) -> KeyFacts<'h> {
-        let mut facts = KeyFacts::default();
+        at: &[Option<RevisionOfCall>],
+    ) -> InferredKeyFacts<'h> {
+        let mut facts = InferredKeyFacts::default();
         for call in calls {
             facts.register_keys(call.op);
         }
@@ -133,7 +133,7 @@ impl<'h> KeyFacts<'h> {
         }
     }
 
-    fn record_reply(&mut self, op: &'h Op, reply: &'h Reply, at: RevisionPosition) {
+    fn record_reply(&mut self, op: &'h Op, reply: &'h Reply, at: RevisionOfCall) {
         for pair in &reply.kvs {
             self.keys.entry(&pair.key).or_default();
         }
@@ -215,7 +215,7 @@ impl<'h> KeyFacts<'h> {
 
     /// Records, for each key in a range that `op` deletes, that the key may have been deleted at the revision that `op`
     /// created.
-    fn note_deletes(&mut self, op: &Op, at: RevisionPosition) {
+    fn note_deletes(&mut self, op: &Op, at: RevisionOfCall) {
         match op {
             Op::Delete { key, range_end, .. } if at.writes => {
                 let span = KeyRange::new(key, range_end);
@@ -353,30 +353,30 @@ impl<'h> KeyFacts<'h> {
 
     /// Returns the priority with which the search should try `op` as the next call in `state`. `op` is a write whose
     /// outcome is unknown. Writes with a smaller priority value are tried first.
-    pub(super) fn priority(&self, op: &Op, state: &Keyspace) -> WritePriority {
+    pub(super) fn priority(&self, op: &Op, state: &Keyspace) -> WriteSearchPriority {
         let (Op::Put { key, .. } | Op::Delete { key, .. }) = op else {
-            return WritePriority::Unobserved;
+            return WriteSearchPriority::Unobserved;
         };
         let Some(observations) = self.keys.get(key.as_str()) else {
-            return WritePriority::Unobserved;
+            return WriteSearchPriority::Unobserved;
         };
         let Some((at, seen)) = observations.seen.range(state.revision()..).next() else {
-            return WritePriority::Unobserved;
+            return WriteSearchPriority::Unobserved;
         };
         let pair = state.pair(key);
         let is_put = matches!(op, Op::Put { .. });
         match (pair, seen) {
             (Some(pair), Some(seen)) if pair.create_revision == seen.create_revision => {
                 if is_put && self.missing_puts(observations, pair, seen) > 0 {
-                    return WritePriority::NeededBy(seen.mod_revision);
+                    return WriteSearchPriority::NeededBy(seen.mod_revision);
                 }
-                WritePriority::Unobserved
+                WriteSearchPriority::Unobserved
             }
             // The current pair must be deleted before the next observation.
-            (Some(_), _) if !is_put => WritePriority::NeededBy(*at),
+            (Some(_), _) if !is_put => WriteSearchPriority::NeededBy(*at),
             // A pair that is put now would have to be deleted again.
-            (None, _) if is_put => WritePriority::Conflicting,
-            _ => WritePriority::Unobserved,
+            (None, _) if is_put => WriteSearchPriority::Conflicting,
+            _ => WriteSearchPriority::Unobserved,
         }
     }
 
@@ -391,7 +391,7 @@ impl<'h> KeyFacts<'h> {
         &self,
         calls: &[ObservedCall<'_>],
         optional: &[usize],
-    ) -> Result<BTreeMap<usize, i64>, PairWithoutWriter> {
+    ) -> Result<BTreeMap<usize, i64>, KeyValuePairWithoutWriter> {
         let mut pinned = BTreeMap::new();
         for (revision, pairs) in &self.pairs_by_revision {
             let can_have_written = |id: &usize| {
@@ -400,7 +400,7 @@ impl<'h> KeyFacts<'h> {
                     .iter()
                     .all(|(key, pair)| may_write(op, key, &pair.value))
             };
-            let orphan = PairWithoutWriter {
+            let orphan = KeyValuePairWithoutWriter {
                 revision: *revision,
                 key: pairs.keys().next().copied().unwrap_or_default().to_owned(),
             };

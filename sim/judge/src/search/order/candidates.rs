@@ -1,8 +1,8 @@
 //! Selects and ranks the calls that may come next in the linearization. The most promising candidate is last in each
 //! list.
 
-use super::super::state::{CallStepResult, SearchState};
-use super::{LOOKAHEAD_EVENTS, OrderResult, OrderSearch};
+use super::super::state::{CallExecutionResult, SearchState};
+use super::{LOOKAHEAD_EVENTS, LinearizationSearch, SingleSearchResult};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
@@ -14,7 +14,7 @@ const OPTIONAL_FIRST_PERCENT: u64 = 3;
 /// of the calls of unknown outcome that could come next in the linearization.
 const SWAP_PERCENT: u64 = 20;
 
-impl OrderSearch<'_, '_, '_, '_> {
+impl LinearizationSearch<'_, '_, '_, '_> {
     /// Returns the first batch of candidates for the next call in the linearization. Each tuple holds a call's index,
     /// whether the call changes the state, and the state after the call.
     ///
@@ -47,11 +47,13 @@ impl OrderSearch<'_, '_, '_, '_> {
                 continue;
             }
             match self.step(state, id) {
-                CallStepResult::Changed(after) if self.is_transition_allowed(id, state, &after) => {
+                CallExecutionResult::Changed(after)
+                    if self.is_transition_allowed(id, state, &after) =>
+                {
                     found.push((id, true, after));
                 }
                 // The call is valid here without changing the state.
-                CallStepResult::Unchanged if !self.must_change(id) => {
+                CallExecutionResult::Unchanged if !self.must_change(id) => {
                     found.push((id, false, state.clone()))
                 }
                 _ => {}
@@ -80,11 +82,11 @@ impl OrderSearch<'_, '_, '_, '_> {
             if twin.is_some_and(|twin| !self.placed[twin]) || !self.may_be_next(id, state) {
                 continue;
             }
-            if let CallStepResult::Changed(after) = self.step(state, id)
+            if let CallExecutionResult::Changed(after) = self.step(state, id)
                 && self.is_transition_allowed(id, state, &after)
             {
                 let helps = urgent.is_some_and(|urgent| {
-                    !matches!(self.step(&after, urgent), CallStepResult::Invalid)
+                    !matches!(self.step(&after, urgent), CallExecutionResult::Invalid)
                 });
                 let op = self.problem.call(id).op;
                 let key_priority = self.problem.facts().priority(op, state.model.keys());
@@ -114,7 +116,7 @@ impl OrderSearch<'_, '_, '_, '_> {
         let until = self.deadline().saturating_add(LOOKAHEAD_EVENTS);
         for part in self.slices {
             let found = self.look_ahead(part, state, until);
-            let OrderResult::Order(order) = found else {
+            let SingleSearchResult::Order(order) = found else {
                 continue;
             };
             let mut deadline = usize::MAX;

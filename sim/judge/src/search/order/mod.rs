@@ -21,16 +21,16 @@ mod candidates;
 mod placement;
 
 use super::calls::CallResult;
-use super::problem::OrderSearchInput;
-use super::state::{CallStepResult, SearchScope, SearchState};
-use crate::linearizability::{Budget, IndexList};
+use super::problem::LinearizationSearchInput;
+use super::state::{CallExecutionResult, SearchScope, SearchState};
+use crate::linearizability::{Budget, IndexLinkedList};
 use crate::random::Rng;
 use crate::record::Op;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Result of one depth-first search for a linearization, without restarts.
 #[derive(Debug)]
-pub(super) enum OrderResult {
+pub(super) enum SingleSearchResult {
     /// The search found a linearization that explains every response. The field holds the indices of the calls in that
     /// order.
     Order(Vec<usize>),
@@ -62,7 +62,7 @@ const VISITS_PER_STATE_MAX: usize = 16;
 
 /// One frame on the stack of the depth-first linearization search. It holds a state at which the search must choose the
 /// next call, and the choices that it has not tried yet.
-struct SearchFrame {
+struct SearchStackFrame {
     state: SearchState,
     /// Length that the partial linearization had when this stack frame was pushed. Backtracking to this frame truncates
     /// the linearization to this length.
@@ -78,14 +78,14 @@ struct SearchFrame {
 
 /// One depth-first search for a linearization of a history's calls. The struct holds the partial linearization that has
 /// been built so far, and the calls that remain.
-pub(super) struct OrderSearch<'p, 'g, 'c, 'h> {
-    problem: &'p OrderSearchInput<'g, 'c, 'h>,
+pub(super) struct LinearizationSearch<'p, 'g, 'c, 'h> {
+    problem: &'p LinearizationSearchInput<'g, 'c, 'h>,
     placed: Vec<bool>,
     order: Vec<usize>,
     /// Indices of the calls that must still be added to the linearization. A call must be added if it was answered, or
     /// if it is otherwise known to have taken effect.
-    required: IndexList,
-    optional: IndexList,
+    required: IndexLinkedList,
+    optional: IndexLinkedList,
     /// The deadline of each call that must still be added to the linearization, stored as `(deadline, call index)`. A
     /// deadline is the index of the history event before which the call must take effect.
     deadlines: BTreeSet<(usize, usize)>,
@@ -125,7 +125,7 @@ pub(super) struct OrderSearch<'p, 'g, 'c, 'h> {
     /// One search input for each slice of the history. A slice is the subset of the calls that concern one user or one
     /// role. Whenever the search linearizes a call that affects a slice, it checks that the rest of that slice can
     /// still be linearized.
-    slices: &'p [OrderSearchInput<'g, 'c, 'h>],
+    slices: &'p [LinearizationSearchInput<'g, 'c, 'h>],
     /// The order in which the search checks the elements of `slices`, as a list of indices. When the calls of a slice
     /// turn out not to be linearizable, that slice moves to the front, because it is likely to fail again.
     slice_order: Vec<usize>,
@@ -147,23 +147,23 @@ pub(super) struct OrderSearch<'p, 'g, 'c, 'h> {
     rng: Option<Rng>,
 }
 
-impl<'p, 'g, 'c, 'h> OrderSearch<'p, 'g, 'c, 'h> {
+impl<'p, 'g, 'c, 'h> LinearizationSearch<'p, 'g, 'c, 'h> {
     /// Creates a linearization search over the calls in `problem`, without running it.
     ///
     /// Each element of `parts` holds only the calls that concern one user or one role. The search checks these smaller
     /// sets of calls as it goes, to detect dead ends early. `parts` may be empty.
     pub(super) fn new(
-        problem: &'p OrderSearchInput<'g, 'c, 'h>,
-        parts: &'p [OrderSearchInput<'g, 'c, 'h>],
+        problem: &'p LinearizationSearchInput<'g, 'c, 'h>,
+        parts: &'p [LinearizationSearchInput<'g, 'c, 'h>],
         budget: Budget,
-    ) -> OrderSearch<'p, 'g, 'c, 'h> {
+    ) -> LinearizationSearch<'p, 'g, 'c, 'h> {
         let count = problem.constraints.calls.len();
-        let mut search = OrderSearch {
+        let mut search = LinearizationSearch {
             problem,
             placed: vec![false; count],
             order: Vec::new(),
-            required: IndexList::of(&problem.required, count),
-            optional: IndexList::of(&problem.optional, count),
+            required: IndexLinkedList::of(&problem.required, count),
+            optional: IndexLinkedList::of(&problem.optional, count),
             deadlines: BTreeSet::new(),
             readers: BTreeMap::new(),
             writers: BTreeMap::new(),
@@ -205,16 +205,16 @@ impl<'p, 'g, 'c, 'h> OrderSearch<'p, 'g, 'c, 'h> {
     /// the index of a history event, and the nested search may omit calls that return after that event.
     fn look_ahead(
         &mut self,
-        part: &OrderSearchInput<'g, 'c, 'h>,
+        part: &LinearizationSearchInput<'g, 'c, 'h>,
         state: &SearchState,
         until: usize,
-    ) -> OrderResult {
+    ) -> SingleSearchResult {
         let rest = part.remainder(&self.placed, until);
         let budget = Budget {
             steps: SLICE_STEPS_MAX,
             states: usize::MAX,
         };
-        let mut search = OrderSearch::new(&rest, &[], budget);
+        let mut search = LinearizationSearch::new(&rest, &[], budget);
         let revision = state.model.accounts().revision();
         let room = self
             .pending_auth_changes
@@ -254,7 +254,10 @@ impl<'p, 'g, 'c, 'h> OrderSearch<'p, 'g, 'c, 'h> {
             } else {
                 continue;
             };
-            if matches!(self.look_ahead(part, state, until), OrderResult::NoOrder(_)) {
+            if matches!(
+                self.look_ahead(part, state, until),
+                SingleSearchResult::NoOrder(_)
+            ) {
                 // A slice that has failed is likely to fail again, so move it to the front.
                 self.slice_order[..=rank].rotate_right(1);
                 return false;
@@ -277,22 +280,22 @@ impl<'p, 'g, 'c, 'h> OrderSearch<'p, 'g, 'c, 'h> {
     }
 
     /// Runs the search until it has a result or exhausts its budget.
-    pub(super) fn run(&mut self) -> OrderResult {
+    pub(super) fn run(&mut self) -> SingleSearchResult {
         self.run_from(SearchState::default())
     }
 
-    fn run_from(&mut self, state: SearchState) -> OrderResult {
-        let mut frames: Vec<SearchFrame> = Vec::new();
+    fn run_from(&mut self, state: SearchState) -> SingleSearchResult {
+        let mut frames: Vec<SearchStackFrame> = Vec::new();
         let mut state = self.place_safe_calls(state);
         let mut is_viable = true;
         loop {
             self.note_best();
             if self.deadlines.is_empty() {
-                return OrderResult::Order(std::mem::take(&mut self.order));
+                return SingleSearchResult::Order(std::mem::take(&mut self.order));
             }
             if is_viable && self.visit(&state) {
                 let (left, widened) = self.candidates(&state);
-                frames.push(SearchFrame {
+                frames.push(SearchStackFrame {
                     state,
                     length: self.order.len(),
                     candidates: left,
@@ -301,10 +304,10 @@ impl<'p, 'g, 'c, 'h> OrderSearch<'p, 'g, 'c, 'h> {
             }
             loop {
                 if self.steps > self.budget.steps || self.visited.len() > self.budget.states {
-                    return OrderResult::OverBudget(std::mem::take(&mut self.best));
+                    return SingleSearchResult::OverBudget(std::mem::take(&mut self.best));
                 }
                 let Some(frame) = frames.last_mut() else {
-                    return OrderResult::NoOrder(std::mem::take(&mut self.best));
+                    return SingleSearchResult::NoOrder(std::mem::take(&mut self.best));
                 };
                 self.backtrack_to(frame.length);
                 if let Some((id, changes, next)) = frame.candidates.pop() {
@@ -329,7 +332,7 @@ impl<'p, 'g, 'c, 'h> OrderSearch<'p, 'g, 'c, 'h> {
     /// The top frame is popped if the remaining calls of some user or role cannot be linearized from the frame's state.
     /// This happens even if the frame still has untried candidates, and it is repeated for the next frame. Only the
     /// users and roles that most recently led to a dead end are checked.
-    fn jump_back(&mut self, frames: &mut Vec<SearchFrame>) {
+    fn jump_back(&mut self, frames: &mut Vec<SearchStackFrame>) {
         while let Some(frame) = frames.last() {
             self.backtrack_to(frame.length);
             let state = frame.state.clone();
@@ -339,7 +342,7 @@ impl<'p, 'g, 'c, 'h> OrderSearch<'p, 'g, 'c, 'h> {
                 let part = &search.slices[number];
                 matches!(
                     search.look_ahead(part, &state, usize::MAX),
-                    OrderResult::NoOrder(_)
+                    SingleSearchResult::NoOrder(_)
                 )
             };
             if !recently_failed
@@ -364,26 +367,26 @@ impl<'p, 'g, 'c, 'h> OrderSearch<'p, 'g, 'c, 'h> {
                 continue;
             }
             let (changes, after) = match self.step(&state, id) {
-                CallStepResult::Invalid if is_required => {
+                CallExecutionResult::Invalid if is_required => {
                     return Err(format!("invalid response: {:?}", self.problem.call(id)));
                 }
-                CallStepResult::Unchanged if self.must_change(id) => {
+                CallExecutionResult::Unchanged if self.must_change(id) => {
                     return Err(format!("changes nothing: {:?}", self.problem.call(id)));
                 }
-                CallStepResult::Unchanged if is_required => (false, state.clone()),
-                CallStepResult::Invalid | CallStepResult::Unchanged => continue,
+                CallExecutionResult::Unchanged if is_required => (false, state.clone()),
+                CallExecutionResult::Invalid | CallExecutionResult::Unchanged => continue,
                 // The search omits lost writes after the last observed revision.
-                CallStepResult::Changed(after)
+                CallExecutionResult::Changed(after)
                     if !is_required && self.is_unseen(&state, &after) =>
                 {
                     continue;
                 }
-                CallStepResult::Changed(after)
+                CallExecutionResult::Changed(after)
                     if self.is_transition_allowed(id, &state, &after) =>
                 {
                     (true, after)
                 }
-                CallStepResult::Changed(_) => {
+                CallExecutionResult::Changed(_) => {
                     return Err(format!("not permitted: {:?}", self.problem.call(id)));
                 }
             };
@@ -446,7 +449,7 @@ impl<'p, 'g, 'c, 'h> OrderSearch<'p, 'g, 'c, 'h> {
         self.deadlines.first().map_or(usize::MAX, |(end, _)| *end)
     }
 
-    fn step(&mut self, state: &SearchState, id: usize) -> CallStepResult {
+    fn step(&mut self, state: &SearchState, id: usize) -> CallExecutionResult {
         self.steps += 1;
         let (call, scope) = (self.problem.call(id), self.problem.scope);
         if self.required.was_created_with(id) {
@@ -474,13 +477,13 @@ impl<'p, 'g, 'c, 'h> OrderSearch<'p, 'g, 'c, 'h> {
                     continue;
                 }
                 match self.step(&state, id) {
-                    CallStepResult::Invalid => {}
-                    CallStepResult::Unchanged if !self.may_matter_later(id) => {
+                    CallExecutionResult::Invalid => {}
+                    CallExecutionResult::Unchanged if !self.may_matter_later(id) => {
                         self.place(id, false);
                         moved = true;
                     }
-                    CallStepResult::Unchanged => {}
-                    CallStepResult::Changed(after) => {
+                    CallExecutionResult::Unchanged => {}
+                    CallExecutionResult::Changed(after) => {
                         if self.is_transition_allowed(id, &state, &after)
                             && self.is_safe_to_place(id, &state, &after)
                         {

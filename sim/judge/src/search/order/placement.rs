@@ -3,12 +3,12 @@
 
 use super::super::calls::CallResult;
 use super::super::state::SearchScope;
-use super::{OrderSearch, always_bumps_auth_revision, may_bump_auth_revision};
+use super::{LinearizationSearch, always_bumps_auth_revision, may_bump_auth_revision};
 use crate::model::{FingerprintHasher, Refusal};
 use crate::record::{Op, Reply};
 use std::collections::BTreeMap;
 
-impl OrderSearch<'_, '_, '_, '_> {
+impl LinearizationSearch<'_, '_, '_, '_> {
     /// Appends the call `id` to the linearization that the search is building. Pass true for `changes` if the call
     /// changes the state at this position.
     pub(super) fn place(&mut self, id: usize, changes: bool) {

@@ -1,7 +1,7 @@
 //! Tests that the search agrees with brute force.
 
-use super::super::problem::OrderConstraints;
-use super::super::solve::{NoOrderProof, SolveResult, solve, solve_with_slices};
+use super::super::problem::CallOrderConstraints;
+use super::super::solve::{LinearizationResult, NonLinearizabilityProof, solve, solve_with_slices};
 use super::super::{Budget, calls};
 use super::{brute_force, small_histories};
 use crate::random::{Rng, thorough};
@@ -33,17 +33,19 @@ fn history(seed: u64, mutated: bool) -> History {
 fn compare_with_brute_force(history: &History, use_slices: bool) -> Result<bool, String> {
     let calls = calls::read(history).expect("the generator produces only known errors");
     let solved = if use_slices {
-        match OrderConstraints::new(&calls, |_| true) {
+        match CallOrderConstraints::new(&calls, |_| true) {
             Ok(constraints) => solve_with_slices(&calls, constraints, AMPLE_BUDGET),
-            Err(contradiction) => SolveResult::NoOrder(NoOrderProof::Contradiction(contradiction)),
+            Err(contradiction) => {
+                LinearizationResult::NoOrder(NonLinearizabilityProof::Contradiction(contradiction))
+            }
         }
     } else {
         solve(&calls, |_| true, AMPLE_BUDGET)
     };
     let expected = brute_force::has_order(history);
     match solved {
-        SolveResult::Order(_) if expected => Ok(true),
-        SolveResult::NoOrder(_) if !expected => Ok(false),
+        LinearizationResult::Order(_) if expected => Ok(true),
+        LinearizationResult::NoOrder(_) if !expected => Ok(false),
         other => Err(format!(
             "brute force finds an order: {expected}; the search returned {other:?}"
         )),

@@ -1,6 +1,6 @@
 //! Tests that a reported counterexample has no valid order whatever the other calls returned, and that it is minimal.
 
-use super::super::{SearchOutcome, SolveResult, calls, find_order, solve};
+use super::super::{LinearizationResult, SearchOutcome, calls, find_order, solve};
 use super::agreement::AMPLE_BUDGET;
 use super::small_histories;
 use crate::random::Rng;
@@ -22,9 +22,11 @@ fn with_answers_of(history: &History, kept: &BTreeSet<u64>) -> History {
 fn has_order(history: &History) -> bool {
     let calls = calls::read(history).expect("the generator produces only known errors");
     match solve(&calls, |_| true, AMPLE_BUDGET) {
-        SolveResult::Order(_) => true,
-        SolveResult::NoOrder(_) => false,
-        SolveResult::OverBudget { .. } => panic!("the budget must suffice for a dozen calls"),
+        LinearizationResult::Order(_) => true,
+        LinearizationResult::NoOrder(_) => false,
+        LinearizationResult::OverBudget { .. } => {
+            panic!("the budget must suffice for a dozen calls")
+        }
     }
 }
 
@@ -33,7 +35,7 @@ fn mutated(seed: u64) -> Option<History> {
 }
 
 #[test]
-fn counterexample_has_no_valid_order_and_needs_every_call() {
+fn counterexample_is_not_linearizable_and_is_minimal() {
     let (mut named_several, mut minimal) = (0, 0);
     for history in (0..3_000).filter_map(mutated) {
         let SearchOutcome::Impossible(found) = find_order(&history, AMPLE_BUDGET) else {
@@ -61,7 +63,7 @@ fn counterexample_has_no_valid_order_and_needs_every_call() {
 /// The violation is found by a search over only the calls that concern one role. That search does not track the
 /// caller's permissions. The state that the explanation shows must therefore come from a search over all calls.
 #[test]
-fn explanation_of_wrong_role_get_response_shows_the_roles_permissions() {
+fn explanation_shows_actual_permissions_when_role_get_response_is_wrong() {
     let mut explained = 0;
     for seed in 1..=12 {
         let size = WorkloadParams {
@@ -108,7 +110,7 @@ fn clear_last_permissions(history: &mut History) -> bool {
 /// response of every call that tried to write the value. This applies even to a rejection that reveals nothing else
 /// about the state, such as "no leader".
 #[test]
-fn counterexample_for_read_of_unwritten_value_includes_the_rejected_put() {
+fn counterexample_includes_rejected_put_whose_value_was_read() {
     let parse_history = |text: &str| -> History {
         let events = text
             .lines()
@@ -138,7 +140,7 @@ fn counterexample_for_read_of_unwritten_value_includes_the_rejected_put() {
 }
 
 #[test]
-fn ignoring_responses_gives_same_calls_as_a_history_that_lacks_them() {
+fn ignoring_a_response_is_equivalent_to_deleting_its_return_event() {
     for history in (0..300).filter_map(mutated) {
         let mut rng = Rng(history.events.len() as u64);
         let calls = calls::read(&history).expect("the generator produces only known errors");

@@ -2,9 +2,9 @@
 //! the fake cluster really executed the calls.
 
 use super::super::Budget;
-use super::super::order::{OrderResult, OrderSearch};
-use super::super::problem::{InferredCallOutcomes, OrderConstraints, OrderSearchInput};
-use super::super::slice::UserOrRoleSlice;
+use super::super::order::{LinearizationSearch, SingleSearchResult};
+use super::super::problem::{CallOrderConstraints, InferredCallOutcomes, LinearizationSearchInput};
+use super::super::slice::UserOrRoleHistorySlice;
 use super::super::state::SearchScope;
 use super::super::{SearchOutcome, calls, find_order};
 use crate::search::workload::{WorkloadParams, generate, generate_with_order};
@@ -19,23 +19,23 @@ const BUDGET: Budget = Budget {
 fn assert_actual_order_is_not_pruned(seed: u64, params: WorkloadParams) {
     let (history, order) = generate_with_order(seed, params);
     let calls = calls::read(&history).unwrap();
-    let mut constraints = OrderConstraints::new(&calls, |_| true).unwrap();
-    let slices = UserOrRoleSlice::all(&calls);
+    let mut constraints = CallOrderConstraints::new(&calls, |_| true).unwrap();
+    let slices = UserOrRoleHistorySlice::all(&calls);
     let forced = InferredCallOutcomes::find(&constraints, &slices);
     constraints.apply_forced(&forced);
-    let parts: Vec<OrderSearchInput<'_, '_, '_>> = slices
+    let parts: Vec<LinearizationSearchInput<'_, '_, '_>> = slices
         .iter()
-        .map(|slice| OrderSearchInput::new(&constraints, SearchScope::Slice(slice)))
+        .map(|slice| LinearizationSearchInput::new(&constraints, SearchScope::Slice(slice)))
         .collect();
-    let whole = OrderSearchInput::new(&constraints, SearchScope::Whole);
+    let whole = LinearizationSearchInput::new(&constraints, SearchScope::Whole);
     let index_of = |number: &u64| calls.iter().position(|call| call.number == *number);
     let order: Vec<usize> = order.iter().filter_map(index_of).collect();
-    let followed = OrderSearch::new(&whole, &parts, BUDGET).follow(&order);
+    let followed = LinearizationSearch::new(&whole, &parts, BUDGET).follow(&order);
     assert_eq!(followed, Ok(()), "seed {seed}");
 }
 
 #[test]
-fn search_never_prunes_the_true_execution_order() {
+fn search_never_prunes_the_order_in_which_calls_really_executed() {
     for seed in 1..=12 {
         for unknown_percent in [0, 20, 40] {
             let params = WorkloadParams {
@@ -50,7 +50,7 @@ fn search_never_prunes_the_true_execution_order() {
 }
 
 #[test]
-fn search_keeps_true_execution_order_when_a_third_of_responses_are_lost() {
+fn search_never_prunes_the_real_order_despite_many_lost_responses() {
     for seed in 1..=6 {
         let params = WorkloadParams {
             clients: 16,
@@ -63,7 +63,7 @@ fn search_keeps_true_execution_order_when_a_third_of_responses_are_lost() {
 }
 
 #[test]
-fn randomised_search_agrees_with_heuristic_search() {
+fn search_gives_same_verdict_when_candidate_order_is_randomised() {
     let (mut ordered, mut impossible) = (0, 0);
     for seed in 1..=60 {
         let params = WorkloadParams {
@@ -74,18 +74,18 @@ fn randomised_search_agrees_with_heuristic_search() {
         };
         let history = generate(seed, params);
         let calls = calls::read(&history).unwrap();
-        let Ok(constraints) = OrderConstraints::new(&calls, |_| true) else {
+        let Ok(constraints) = CallOrderConstraints::new(&calls, |_| true) else {
             continue;
         };
-        let whole = OrderSearchInput::new(&constraints, SearchScope::Whole);
-        let plain = OrderSearch::new(&whole, &[], BUDGET).run();
+        let whole = LinearizationSearchInput::new(&constraints, SearchScope::Whole);
+        let plain = LinearizationSearch::new(&whole, &[], BUDGET).run();
         for attempt in 1..=5 {
-            let varied = OrderSearch::new(&whole, &[], BUDGET)
+            let varied = LinearizationSearch::new(&whole, &[], BUDGET)
                 .randomised(attempt)
                 .run();
             match (&plain, &varied) {
-                (OrderResult::Order(_), OrderResult::Order(_)) => ordered += 1,
-                (OrderResult::NoOrder(_), OrderResult::NoOrder(_)) => impossible += 1,
+                (SingleSearchResult::Order(_), SingleSearchResult::Order(_)) => ordered += 1,
+                (SingleSearchResult::NoOrder(_), SingleSearchResult::NoOrder(_)) => impossible += 1,
                 other => panic!("seed {seed}, attempt {attempt}: {other:?}"),
             }
         }
@@ -139,7 +139,7 @@ fn correct_histories_are_never_reported_as_violations() {
 }
 
 #[test]
-fn wrongly_allowed_put_is_found_and_explained() {
+fn search_finds_and_explains_a_wrongly_allowed_put() {
     let mut found = 0;
     for seed in 1..=10 {
         let params = WorkloadParams {

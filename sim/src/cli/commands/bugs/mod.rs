@@ -7,7 +7,7 @@ mod scenario_search;
 
 use super::run::scenarios;
 use super::{CommandError, ExitStatus};
-use crate::cli::args::BugsArgs;
+use crate::cli::args::BugsCommandArgs;
 use crate::cli::checked_args::{ValidatedArgs, bugs_by_slug};
 use crate::cli::options::OutputFormat;
 use crate::cli::output::json_line;
@@ -21,7 +21,7 @@ use std::io::Write;
 /// # Errors
 /// Returns an error if the arguments are invalid or stdout cannot be written.
 pub(crate) fn execute(
-    bugs_args: &BugsArgs,
+    bugs_args: &BugsCommandArgs,
     args: &ValidatedArgs,
     out: &mut impl Write,
 ) -> Result<ExitStatus, CommandError> {
@@ -33,7 +33,7 @@ pub(crate) fn execute(
         bugs.extend(Bug::ALL);
     }
     let scenarios = scenarios(&[])?;
-    let mut exit = ExitStatus::Expected;
+    let mut exit = ExitStatus::Success;
     let (total, mut seeds_to_find) = (bugs.len(), Vec::new());
     for bug in bugs {
         let line = if bugs_args.random {

@@ -1,7 +1,7 @@
 //! Searches for a planted bug with generated plans, trying seeds in order until one detects it.
 
 use super::row::{BugDetectionResult, is_detected_by_expected_property};
-use crate::cli::args::BugsArgs;
+use crate::cli::args::BugsCommandArgs;
 use crate::cli::checked_args::ValidatedArgs;
 use gatehouse::planted::Bug;
 use gatehouse_sim::fuzz::{self, FuzzProfile};
@@ -15,7 +15,11 @@ use std::time::Instant;
 const DEFAULT_SEEDS: RangeInclusive<u64> = 1..=10_000;
 
 /// Runs generated plans until one detects `bug`, the seeds are exhausted, or the time limit is reached.
-pub(super) fn search(bug: Bug, bugs_args: &BugsArgs, args: &ValidatedArgs) -> BugDetectionResult {
+pub(super) fn search(
+    bug: Bug,
+    bugs_args: &BugsCommandArgs,
+    args: &ValidatedArgs,
+) -> BugDetectionResult {
     let start = Instant::now();
     let profile = FuzzProfile::showing(bug);
     let seeds = bugs_args.seeds.given().unwrap_or(DEFAULT_SEEDS);

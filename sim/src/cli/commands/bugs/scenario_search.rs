@@ -94,7 +94,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn median_runs_to_detect_a_bug_is_taken_over_all_starting_runs() {
+    fn median_runs_to_detect_a_bug_considers_every_starting_position() {
         assert_eq!(median_runs_to_find(&[true, true, true]), Some(1));
         // The five starting points need 3, 2, 1, 2 and 1 runs.
         assert_eq!(

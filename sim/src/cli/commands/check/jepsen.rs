@@ -12,7 +12,7 @@ use std::path::Path;
 
 /// JSON output line for one checked Jepsen history.
 #[derive(Serialize)]
-struct JepsenVerdictLine<'l> {
+struct JepsenVerdictJsonLine<'l> {
     history: &'l str,
     format: &'l str,
     model: &'l str,
@@ -39,7 +39,7 @@ pub(super) fn check(
     match args.format {
         OutputFormat::Json => json_line(
             out,
-            &JepsenVerdictLine {
+            &JepsenVerdictJsonLine {
                 history: &file,
                 format,
                 model,

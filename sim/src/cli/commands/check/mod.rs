@@ -39,7 +39,7 @@ pub(crate) fn execute(
         let (exit, _) = check_file(&files[0], object, true, args, out)?;
         return Ok(exit);
     }
-    let mut worst = ExitStatus::Expected;
+    let mut worst = ExitStatus::Success;
     let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
     for file in &files {
         let (exit, label) = match check_file(file, object, false, args, out) {

@@ -17,7 +17,7 @@ use std::path::Path;
 
 /// JSON output line for one checked Gatehouse history.
 #[derive(Serialize)]
-struct HistoryVerdictLine<'c> {
+struct HistoryVerdictJsonLine<'c> {
     scenario: &'c str,
     seed: u64,
     verdict: VerdictKind,
@@ -34,7 +34,7 @@ struct HistoryVerdictLine<'c> {
 
 /// Returns an error if a history's `header` names a planted bug that does not exist. The error consists of the name of
 /// the header field and a message. Returns `None` if the header names a known bug or no bug.
-fn unknown_bug(header: &Header) -> Option<(&'static str, String)> {
+fn unknown_bug_error(header: &Header) -> Option<(&'static str, String)> {
     let slug = header.bug.as_deref()?;
     Bug::named(slug)
         .is_empty()
@@ -69,7 +69,7 @@ pub(super) fn check(
     args: &ValidatedArgs,
     out: &mut impl Write,
 ) -> Result<(ExitStatus, VerdictKind), CommandError> {
-    let history = load_history_from(file, input, &unknown_bug)?;
+    let history = load_history_from(file, input, &unknown_bug_error)?;
     let Judgement { verdict, staleness } = assess(&history);
     let ops = history
         .events
@@ -80,7 +80,7 @@ pub(super) fn check(
     match args.format {
         OutputFormat::Json => json_line(
             out,
-            &HistoryVerdictLine {
+            &HistoryVerdictJsonLine {
                 scenario: &header.scenario,
                 seed: header.seed,
                 verdict: verdict.kind,
@@ -134,7 +134,7 @@ pub(super) fn check(
     }
     // For a history with a planted bug, a violation is the expected result.
     let exit = match (&header.bug, verdict.kind) {
-        (Some(_), VerdictKind::Violation) => ExitStatus::Expected,
+        (Some(_), VerdictKind::Violation) => ExitStatus::Success,
         (Some(_), VerdictKind::Ok) => ExitStatus::Violation,
         (_, kind) => ExitStatus::of(kind),
     };

@@ -3,8 +3,8 @@
 use super::super::checksum::{BLOCK_BYTES, CHECKSUM_BYTES, matches};
 use super::super::error::BackupError;
 use super::super::status::BackupStatus;
-use super::metadata::{EtcdMetadata, KEY_BUCKET};
-use super::version::KeyBucketRow;
+use super::metadata::{EtcdSnapshotMetadata, KEY_BUCKET};
+use super::version::EtcdKeyBucketRow;
 use crate::bolt::{BoltDatabase, BoltValue, BucketCursor};
 use crate::storage::record::encode_kv;
 use crate::storage::row_checksum::append_checksum;
@@ -23,7 +23,7 @@ pub(in crate::storage::snapshot::backup) struct EtcdSnapshotFile<F> {
     has_checksum: bool,
     /// Everything in the etcd snapshot except the key versions, such as users, roles and leases. It is `None` until it
     /// is first needed.
-    metadata: Option<EtcdMetadata>,
+    metadata: Option<EtcdSnapshotMetadata>,
     /// Cursor into etcd's `key` bucket. It points just after the last key version that this reader has returned.
     versions: Option<BucketCursor>,
 }
@@ -58,10 +58,10 @@ impl<F: Read + Seek> EtcdSnapshotFile<F> {
         })
     }
 
-    fn metadata(&mut self) -> Result<&EtcdMetadata, BackupError> {
+    fn metadata(&mut self) -> Result<&EtcdSnapshotMetadata, BackupError> {
         let metadata = match self.metadata.take() {
             Some(known) => known,
-            None => EtcdMetadata::read(&mut self.database)?,
+            None => EtcdSnapshotMetadata::read(&mut self.database)?,
         };
         Ok(self.metadata.insert(metadata))
     }
@@ -100,7 +100,8 @@ impl<F: Read + Seek> EtcdSnapshotFile<F> {
             let Some(stored) = versions.next(&mut self.database)? else {
                 break;
             };
-            let KeyBucketRow::Version(version_key, version) = KeyBucketRow::read(stored)? else {
+            let EtcdKeyBucketRow::Version(version_key, version) = EtcdKeyBucketRow::read(stored)?
+            else {
                 continue;
             };
             if !metadata.history.keeps(version_key, &version.key) {

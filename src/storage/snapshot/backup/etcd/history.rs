@@ -2,10 +2,10 @@
 //! etcd removes them in the background.
 
 use super::super::error::BackupError;
-use super::version::{EtcdVersionKey, KeyBucketRow};
+use super::version::{EtcdKeyBucketRow, EtcdRevisionKey};
 use crate::bolt::{BoltDatabase, BoltValue, BucketCursor, BucketLocation};
 use crate::state::KvRevision;
-use crate::storage::load::RevisionSequence;
+use crate::storage::load::RevisionGapChecker;
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::io::{Read, Seek};
@@ -13,7 +13,7 @@ use xxhash_rust::xxh3::Xxh3;
 
 /// Summary of the key-value history in an etcd snapshot. It holds the newest revision and the compacted revision. It
 /// also identifies the key versions that etcd has compacted but not yet deleted, so that a restore can skip them.
-pub(super) struct KeyHistory {
+pub(super) struct EtcdRevisionHistory {
     /// Latest key-value revision in the etcd snapshot.
     pub(super) newest: i64,
     /// Revision up to which etcd has compacted its history. It is the oldest revision that can still be read. The value
@@ -26,7 +26,7 @@ pub(super) struct KeyHistory {
     last: BTreeMap<Bytes, KvRevision>,
 }
 
-impl KeyHistory {
+impl EtcdRevisionHistory {
     /// Scans all key versions in etcd's `key` bucket, which is at the location `versions`, and returns a summary of
     /// them. `compacted` is the revision of etcd's latest compaction, even if that compaction was only scheduled and
     /// has not finished.
@@ -37,8 +37,8 @@ impl KeyHistory {
         database: &mut BoltDatabase<F>,
         versions: BucketLocation,
         mut compacted: i64,
-    ) -> Result<KeyHistory, BackupError> {
-        let mut revisions = RevisionSequence::after(compacted);
+    ) -> Result<EtcdRevisionHistory, BackupError> {
+        let mut revisions = RevisionGapChecker::after(compacted);
         let (mut last, mut newer) = (BTreeMap::new(), BTreeMap::new());
         let mut digest = Xxh3::new();
         let mut cursor = BucketCursor::new(versions);
@@ -47,8 +47,8 @@ impl KeyHistory {
                 digest.update(&row.key);
                 digest.update(value);
             }
-            match KeyBucketRow::read(row)? {
-                KeyBucketRow::Version(EtcdVersionKey { at, .. }, version) => {
+            match EtcdKeyBucketRow::read(row)? {
+                EtcdKeyBucketRow::Version(EtcdRevisionKey { at, .. }, version) => {
                     let key = Bytes::copy_from_slice(&version.key);
                     if at.main <= compacted {
                         last.insert(key, at);
@@ -60,15 +60,15 @@ impl KeyHistory {
                 }
                 // A revision bump leaves a gap. Treat all earlier revisions as compacted, so that the gap is not
                 // mistaken for damage.
-                KeyBucketRow::RevisionBump(revision) if revision > compacted => {
+                EtcdKeyBucketRow::RevisionBump(revision) if revision > compacted => {
                     compacted = revision;
-                    revisions = RevisionSequence::after(revision);
+                    revisions = RevisionGapChecker::after(revision);
                     last.append(&mut newer);
                 }
-                KeyBucketRow::RevisionBump(_) => {}
+                EtcdKeyBucketRow::RevisionBump(_) => {}
             }
         }
-        Ok(KeyHistory {
+        Ok(EtcdRevisionHistory {
             newest: revisions.newest(),
             compacted,
             digest: digest.digest(),
@@ -82,7 +82,7 @@ impl KeyHistory {
     /// Every version at or after the compacted revision is kept. This includes the compacted revision itself, because a
     /// watch that starts there needs its changes. An older version is kept only if it was still the key's current value
     /// at the compacted revision.
-    pub(super) fn keeps(&self, version_key: EtcdVersionKey, key: &Bytes) -> bool {
+    pub(super) fn keeps(&self, version_key: EtcdRevisionKey, key: &Bytes) -> bool {
         let is_last = || self.last.get(key) == Some(&version_key.at);
         version_key.at.main >= self.compacted || (!version_key.tombstone && is_last())
     }

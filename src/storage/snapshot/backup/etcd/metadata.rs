@@ -3,8 +3,8 @@
 
 use super::super::error::BackupError;
 use super::contents::{FORMAT_ROW, GATEHOUSE_BUCKET};
-use super::history::KeyHistory;
-use super::rows::LoadedBucket;
+use super::history::EtcdRevisionHistory;
+use super::rows::InMemoryBoltBucket;
 use crate::bolt::{BoltDatabase, BucketLocation};
 use crate::pb::{authpb, etcdserverpb, leasepb};
 use crate::state::{
@@ -32,7 +32,7 @@ const IGNORED_BUCKETS: [&str; 2] = ["members", "members_removed"];
 const NEWEST_ETCD_VERSION: [u32; 2] = [3, 6];
 
 /// The contents of an etcd snapshot other than its key versions. This includes the users, roles and leases.
-pub(super) struct EtcdMetadata {
+pub(super) struct EtcdSnapshotMetadata {
     /// The snapshot's users, roles and leases, converted to rows of Gatehouse's store. One more row holds the state
     /// machine's metadata, such as the applied index.
     pub(super) rows: Vec<EncodedSnapshotRow>,
@@ -40,26 +40,26 @@ pub(super) struct EtcdMetadata {
     pub(super) versions: BucketLocation,
     /// Summary of the snapshot's revisions, including how far etcd has compacted them. It determines which key versions
     /// are restored.
-    pub(super) history: KeyHistory,
+    pub(super) history: EtcdRevisionHistory,
     /// Warnings for the operator about data in the snapshot that is not restored. Each warning is one sentence.
     pub(super) remarks: Vec<String>,
 }
 
-impl EtcdMetadata {
+impl EtcdSnapshotMetadata {
     /// Reads an etcd snapshot's buckets, and converts their contents to Gatehouse's format. The `key` bucket, which
-    /// holds the key versions, is not converted here. It is only scanned to build a `KeyHistory`.
+    /// holds the key versions, is not converted here. It is only scanned to build a `EtcdRevisionHistory`.
     ///
     /// # Errors
     /// Returns [`BackupError::Etcd`] if the snapshot was written by an etcd release that is too new. Returns
     /// [`BackupError::Damaged`] if its contents are invalid.
     pub(super) fn read<F: Read + Seek>(
         database: &mut BoltDatabase<F>,
-    ) -> Result<EtcdMetadata, BackupError> {
+    ) -> Result<EtcdSnapshotMetadata, BackupError> {
         let mut buckets: BTreeMap<Bytes, BucketLocation> =
             database.buckets()?.into_iter().collect();
         let mut take = |name: &str| match buckets.remove(name.as_bytes()) {
-            Some(bucket) => LoadedBucket::read(database, bucket),
-            None => Ok(LoadedBucket::default()),
+            Some(bucket) => InMemoryBoltBucket::read(database, bucket),
+            None => Ok(InMemoryBoltBucket::default()),
         };
         let (meta, auth) = (take("meta")?, take("auth")?);
         let own = take(GATEHOUSE_BUCKET)?;
@@ -79,7 +79,8 @@ impl EtcdMetadata {
         let compacted = meta
             .number("scheduledCompactRev")?
             .max(meta.number("finishedCompactRev")?);
-        let history = KeyHistory::read(database, versions.clone(), compacted.unwrap_or(-1))?;
+        let history =
+            EtcdRevisionHistory::read(database, versions.clone(), compacted.unwrap_or(-1))?;
         let meta = StateMeta {
             applied_index: meta.positive_number("consistent_index")?,
             // etcd 3.4 does not store the term.
@@ -118,7 +119,7 @@ impl EtcdMetadata {
         if may_have_v2 {
             remarks.push("any keys of etcd's v2 API are not restored, because etcd's snapshots never contain them".to_owned());
         }
-        Ok(EtcdMetadata {
+        Ok(EtcdSnapshotMetadata {
             rows,
             versions,
             history,
@@ -136,7 +137,7 @@ fn check_etcd_version(version: &[u8]) -> Result<(), BackupError> {
     }
 }
 
-fn check_format(own: &LoadedBucket) -> Result<(), BackupError> {
+fn check_format(own: &InMemoryBoltBucket) -> Result<(), BackupError> {
     let format = own.get(FORMAT_ROW).and_then(|row| row.first_chunk());
     match format.map(|bytes| u32::from_be_bytes(*bytes)) {
         Some(found) if found > BACKUP_FORMAT => Err(BackupError::Format { found }),

@@ -12,13 +12,13 @@ pub(super) const NUMBER_MAX: i64 = 1 << 62;
 
 /// The rows of a small bbolt bucket, loaded into memory.
 #[derive(Default)]
-pub(super) struct LoadedBucket(pub(super) BTreeMap<Bytes, Bytes>);
+pub(super) struct InMemoryBoltBucket(pub(super) BTreeMap<Bytes, Bytes>);
 
-impl LoadedBucket {
+impl InMemoryBoltBucket {
     pub(super) fn read<F: Read + Seek>(
         database: &mut BoltDatabase<F>,
         bucket: BucketLocation,
-    ) -> Result<LoadedBucket, BackupError> {
+    ) -> Result<InMemoryBoltBucket, BackupError> {
         let mut rows = BTreeMap::new();
         let mut cursor = BucketCursor::new(bucket);
         while let Some(row) = cursor.next(database)? {
@@ -30,7 +30,7 @@ impl LoadedBucket {
             let [key, value] = [row.key, value].map(|bytes| Bytes::copy_from_slice(&bytes));
             rows.insert(key, value);
         }
-        Ok(LoadedBucket(rows))
+        Ok(InMemoryBoltBucket(rows))
     }
 
     /// Returns the value stored under `name`.

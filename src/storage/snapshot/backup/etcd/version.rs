@@ -10,32 +10,32 @@ use bytes::Bytes;
 use prost::Message as _;
 
 /// A decoded row of etcd's `key` bucket.
-pub(super) enum KeyBucketRow {
+pub(super) enum EtcdKeyBucketRow {
     /// One version of a key. The fields are the row's decoded key, which holds the revision, and the row's decoded
     /// value.
-    Version(EtcdVersionKey, KvRecord),
+    Version(EtcdRevisionKey, KvRecord),
     /// A marker row that `etcdutl snapshot restore --bump-revision` writes when it advances the revision. The field is
     /// the new revision. The revisions that were skipped have no rows.
     RevisionBump(i64),
 }
 
-impl KeyBucketRow {
+impl EtcdKeyBucketRow {
     /// Decodes a row of the `key` bucket, in which etcd stores every version of every key.
     ///
     /// # Errors
     /// Returns [`BackupError::Damaged`] for a row that etcd would never write.
-    pub(super) fn read(row: BoltRow) -> Result<KeyBucketRow, BackupError> {
+    pub(super) fn read(row: BoltRow) -> Result<EtcdKeyBucketRow, BackupError> {
         const INVALID_VERSION: BackupError =
             BackupError::Damaged("a key version cannot be decoded");
-        let version_key = EtcdVersionKey::parse(&row.key).ok_or(INVALID_VERSION)?;
+        let version_key = EtcdRevisionKey::parse(&row.key).ok_or(INVALID_VERSION)?;
         let BoltValue::Bytes(value) = row.value else {
             return Err(INVALID_VERSION);
         };
         if value.is_empty() && !version_key.tombstone {
-            return Ok(KeyBucketRow::RevisionBump(version_key.at.main));
+            return Ok(EtcdKeyBucketRow::RevisionBump(version_key.at.main));
         }
         let version = version_key.decode_version(value).ok_or(INVALID_VERSION)?;
-        Ok(KeyBucketRow::Version(version_key, version))
+        Ok(EtcdKeyBucketRow::Version(version_key, version))
     }
 }
 
@@ -69,21 +69,21 @@ pub(super) fn encode_revision(KvRevision { main, sub }: KvRevision) -> Vec<u8> {
 /// The decoded key of a row in etcd's `key` bucket. It consists of a revision, and of a flag that is set if the row
 /// records a deletion.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct EtcdVersionKey {
+pub(super) struct EtcdRevisionKey {
     pub(super) at: KvRevision,
     /// Whether this row of etcd's `key` bucket records that a client's key was deleted.
     pub(super) tombstone: bool,
 }
 
-impl EtcdVersionKey {
+impl EtcdRevisionKey {
     /// Parses the key of a row in etcd's `key` bucket. Returns `None` for a row key that etcd would never write.
-    fn parse(key: &[u8]) -> Option<EtcdVersionKey> {
+    fn parse(key: &[u8]) -> Option<EtcdRevisionKey> {
         let (main, rest) = key.split_first_chunk()?;
         let (sub, suffix) = rest.strip_prefix(b"_")?.split_first_chunk()?;
         let (main, sub) = (i64::from_be_bytes(*main), i64::from_be_bytes(*sub));
         let is_valid =
             (1..=NUMBER_MAX).contains(&main) && sub >= 0 && [&b""[..], b"t"].contains(&suffix);
-        is_valid.then_some(EtcdVersionKey {
+        is_valid.then_some(EtcdRevisionKey {
             at: KvRevision { main, sub },
             tombstone: !suffix.is_empty(),
         })
@@ -136,7 +136,7 @@ mod tests {
         };
         for version in [put, deletion] {
             let (key, value) = encode_row(at, version.clone());
-            let version_key = EtcdVersionKey::parse(&key).unwrap();
+            let version_key = EtcdRevisionKey::parse(&key).unwrap();
             assert_eq!(version_key.at, at);
             assert_eq!(version_key.decode_version(value.into()), Some(version));
         }
@@ -148,8 +148,8 @@ mod tests {
         let at = KvRevision { main: 7, sub: 1 };
         let tombstone = [&key[..], b"t"].concat();
         assert_eq!(
-            [&key[..], &tombstone].map(EtcdVersionKey::parse),
-            [false, true].map(|tombstone| Some(EtcdVersionKey { at, tombstone }))
+            [&key[..], &tombstone].map(EtcdRevisionKey::parse),
+            [false, true].map(|tombstone| Some(EtcdRevisionKey { at, tombstone }))
         );
         let bad_suffix = [&key[..], b"x"].concat();
         for other in [
@@ -158,7 +158,7 @@ mod tests {
             b"",
             b"\xff\0\0\0\0\0\0\x07_\0\0\0\0\0\0\0\x01",
         ] {
-            assert_eq!(EtcdVersionKey::parse(other), None, "{other:?}");
+            assert_eq!(EtcdRevisionKey::parse(other), None, "{other:?}");
         }
     }
 }

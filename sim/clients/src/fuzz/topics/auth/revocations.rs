@@ -27,7 +27,7 @@ const DELAY_MS_MAX: [u64; 3] = [30, 150, 400];
 
 /// The kind of call that the user `alice` has in flight when an admin revokes that user's access.
 #[derive(Clone, Copy)]
-enum RacingCall {
+enum CallRacingWithRevocation {
     Login,
     SerializableGet,
     SerializableTxn,
@@ -45,9 +45,9 @@ pub(in crate::fuzz) fn add_broad(
         return;
     }
     let kinds = [
-        RacingCall::Login,
-        RacingCall::SerializableGet,
-        RacingCall::SerializableTxn,
+        CallRacingWithRevocation::Login,
+        CallRacingWithRevocation::SerializableGet,
+        CallRacingWithRevocation::SerializableTxn,
     ];
     let kind = rng.one_of(&kinds);
     let mut racer = vec![after(0, 0, login_as("alice"))];
@@ -73,7 +73,7 @@ pub(in crate::fuzz) fn add_broad(
 /// the step list `racer`. The admin's revocation of that user's access is appended to the step list `rival`. Further
 /// steps then restore the user's role or password.
 fn race(
-    kind: RacingCall,
+    kind: CallRacingWithRevocation,
     round: u64,
     (racer, rival): (&mut Vec<PlanStep>, &mut Vec<PlanStep>),
     rng: &mut Rng,
@@ -81,13 +81,15 @@ fn race(
     let key = rng.one_of(&KEYS);
     let (begun, revoked) = (format!("begun-{round}"), format!("taken-{round}"));
     let (call, revoke, restore) = match kind {
-        RacingCall::Login => (login_as("alice"), change_password(2), change_password(1)),
-        RacingCall::SerializableGet => (
+        CallRacingWithRevocation::Login => {
+            (login_as("alice"), change_password(2), change_password(1))
+        }
+        CallRacingWithRevocation::SerializableGet => (
             serializable_get(key),
             revoke_role("alice", ALICES_ROLE),
             grant_role("alice", ALICES_ROLE),
         ),
-        RacingCall::SerializableTxn => {
+        CallRacingWithRevocation::SerializableTxn => {
             let txn = plain_txn(vec![serializable_get(key)]);
             (
                 txn,

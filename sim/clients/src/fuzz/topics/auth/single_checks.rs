@@ -21,7 +21,7 @@ const PAUSE_MS_MAX: u64 = 600;
 /// The auth check that a generated client tests. The client's calls are built so that this check alone decides whether
 /// they are allowed.
 #[derive(Clone, Copy)]
-enum DecidingCheck {
+enum AuthCheckUnderTest {
     /// The permission check for a comparison inside a nested transaction.
     InnerComparison,
     /// The check of a permission on one single key. The user also has a permission on a range that ends at this key,
@@ -43,19 +43,19 @@ pub(in crate::fuzz) fn add_broad(
         return;
     }
     let checks = [
-        DecidingCheck::InnerComparison,
-        DecidingCheck::LastKey,
-        DecidingCheck::Root,
+        AuthCheckUnderTest::InnerComparison,
+        AuthCheckUnderTest::LastKey,
+        AuthCheckUnderTest::Root,
     ];
     let (user, ops) = match rng.one_of(&checks) {
-        DecidingCheck::InnerComparison => ("alice", vec![inner_comparison(rng)]),
-        DecidingCheck::LastKey => {
+        AuthCheckUnderTest::InnerComparison => ("alice", vec![inner_comparison(rng)]),
+        AuthCheckUnderTest::LastKey => {
             insert_before_auth_enable(setup, grant_last_key());
             ("alice", vec![serializable_get("c")])
         }
         // While auth is disabled, deleting `root` would succeed and break the later steps that need it.
-        DecidingCheck::Root if !auth_stays_enabled(setup, clients) => return,
-        DecidingCheck::Root => ("boss", attempts_to_remove_root()),
+        AuthCheckUnderTest::Root if !auth_stays_enabled(setup, clients) => return,
+        AuthCheckUnderTest::Root => ("boss", attempts_to_remove_root()),
     };
     let mut steps = vec![after(0, PAUSE_MS_MAX, login_as(user))];
     steps.extend(

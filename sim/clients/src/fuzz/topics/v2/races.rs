@@ -18,7 +18,7 @@ const KEY: &str = "/a";
 
 /// The kind of race between a v2 request and a change of permissions.
 #[derive(Clone, Copy)]
-enum V2Race {
+enum V2PermissionRace {
     /// The user's permission is revoked, and the user then sends a request to a member that is cut off from its peers.
     LaggingMember,
     /// Tests that a member reads a user's roles and the roles' permissions from one consistent state. While the member
@@ -34,7 +34,7 @@ enum V2Race {
 
 /// Builder that adds one race to a test plan: a request of etcd's v2 API races with a change of permissions. The
 /// builder borrows the parts of the plan that it extends.
-pub(in crate::fuzz) struct V2RaceBuilder<'p> {
+pub(in crate::fuzz) struct V2PermissionRaceBuilder<'p> {
     pub(in crate::fuzz) setup: &'p mut Vec<PlanStep>,
     pub(in crate::fuzz) clients: &'p mut Vec<ClientSpec>,
     pub(in crate::fuzz) faults: &'p mut Vec<Fault>,
@@ -45,7 +45,7 @@ pub(in crate::fuzz) struct V2RaceBuilder<'p> {
     pub(in crate::fuzz) auth_enabled: bool,
 }
 
-impl V2RaceBuilder<'_> {
+impl V2PermissionRaceBuilder<'_> {
     /// Adds one randomly chosen race to the plan, together with the users, roles and clients that the race needs.
     pub(in crate::fuzz) fn add_race(mut self, value_counter: &mut u64, rng: &mut Rng) {
         let role = |role: &str, patterns: Vec<Text>| {
@@ -73,16 +73,16 @@ impl V2RaceBuilder<'_> {
             return self.auth_enabled_during_partition(value_counter, rng);
         }
         let kinds = [
-            V2Race::LaggingMember,
-            V2Race::TornPermissionRead,
-            V2Race::LostRevocation,
-            V2Race::OpenWatch,
+            V2PermissionRace::LaggingMember,
+            V2PermissionRace::TornPermissionRead,
+            V2PermissionRace::LostRevocation,
+            V2PermissionRace::OpenWatch,
         ];
         match rng.one_of(&kinds) {
-            V2Race::LaggingMember => self.lagging_member(value_counter, rng),
-            V2Race::TornPermissionRead => self.torn_permission_read(rng),
-            V2Race::LostRevocation => self.lost_revocation(rng),
-            V2Race::OpenWatch => self.open_watch(value_counter, rng),
+            V2PermissionRace::LaggingMember => self.lagging_member(value_counter, rng),
+            V2PermissionRace::TornPermissionRead => self.torn_permission_read(rng),
+            V2PermissionRace::LostRevocation => self.lost_revocation(rng),
+            V2PermissionRace::OpenWatch => self.open_watch(value_counter, rng),
         }
     }
 

@@ -34,7 +34,7 @@ fn entries(history: &History, choose: fn(&Applied) -> bool) -> Vec<u64> {
 }
 
 #[test]
-fn history_with_an_accept_or_reject_result_flipped_is_rejected() {
+fn checker_detects_a_log_entry_whose_result_was_flipped() {
     for seed in 0..RUNS {
         let mut random = Rng(seed);
         let mut history = generate(seed);
@@ -60,7 +60,7 @@ fn history_with_an_accept_or_reject_result_flipped_is_rejected() {
 }
 
 #[test]
-fn history_with_a_changed_log_digest_is_rejected() {
+fn checker_detects_a_corrupted_hash_of_the_applied_entries() {
     for seed in 0..RUNS {
         let mut random = Rng(seed);
         let mut history = generate(seed);
@@ -76,7 +76,7 @@ fn history_with_a_changed_log_digest_is_rejected() {
 }
 
 #[test]
-fn history_with_swapped_log_entries_is_rejected() {
+fn checker_detects_two_swapped_log_entries() {
     let mut swapped = 0;
     for seed in 0..RUNS {
         let mut history = generate(seed);
@@ -119,7 +119,7 @@ fn entries_were_answered(history: &History, indices: [u64; 2]) -> bool {
 }
 
 #[test]
-fn history_with_a_response_before_its_call_was_processed_is_rejected() {
+fn checker_detects_a_response_that_precedes_the_processing_of_its_call() {
     for seed in 0..RUNS {
         let mut random = Rng(seed);
         let mut history = generate(seed);
@@ -151,7 +151,7 @@ fn history_with_a_response_before_its_call_was_processed_is_rejected() {
 }
 
 #[test]
-fn history_with_a_success_changed_to_an_error_is_rejected() {
+fn checker_detects_a_success_response_replaced_by_an_error() {
     // Use fewer seeds by default, because explaining each violation is slow.
     for seed in 0..thorough(RUNS / 3, RUNS) {
         let mut random = Rng(seed);
@@ -172,7 +172,7 @@ fn history_with_a_success_changed_to_an_error_is_rejected() {
 }
 
 #[test]
-fn scrambled_history_is_checked_deterministically_without_a_panic() {
+fn randomly_corrupted_history_gets_a_deterministic_verdict_without_panicking() {
     for seed in 0..RUNS {
         let mut random = Rng(seed);
         let mut history = generate(seed);

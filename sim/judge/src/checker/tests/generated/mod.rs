@@ -7,7 +7,7 @@ pub(super) use corruptions::assert_rejected;
 
 use super::assert_passes;
 use crate::record::{History, TokenRules};
-use crate::synthetic::{GeneratorOptions, generate_with};
+use crate::synthetic::{HistoryGeneratorOptions, generate_with};
 use crate::verdict::VerdictKind;
 
 /// Number of histories to generate.
@@ -23,7 +23,7 @@ pub(super) const RULES: TokenRules = TokenRules {
 
 /// Generates a random history of a cluster that behaves correctly. The same seed always gives the same history.
 pub(super) fn generate(seed: u64) -> History {
-    generate_with(seed, &GeneratorOptions::with_faults(RULES)).0
+    generate_with(seed, &HistoryGeneratorOptions::with_faults(RULES)).0
 }
 
 #[test]
@@ -50,8 +50,8 @@ fn generated_correct_histories_pass() {
 }
 
 #[test]
-fn checker_detects_logins_that_check_the_password_without_read_index() {
-    let mut options = GeneratorOptions::with_faults(RULES);
+fn checker_detects_a_password_check_that_skips_read_index() {
+    let mut options = HistoryGeneratorOptions::with_faults(RULES);
     options.skips_login_read_index = true;
     let mut found = 0;
     for seed in 0..RUNS {

@@ -1,6 +1,6 @@
 //! Tests of automatic compaction: on time, too early, too late, and while it is disabled.
 
-use super::script::{HistoryScript, put};
+use super::script::{TestHistoryBuilder, put};
 use super::{assert_passes, assert_undecided, assert_violates};
 use crate::record::{Op, Retention, What};
 
@@ -8,8 +8,8 @@ const COMPACTED: &str = "mvcc: required revision has been compacted";
 
 /// Returns a history builder for a cluster that has elected a leader. `retention` configures the cluster's automatic
 /// compaction, and `None` disables it.
-fn script(retention: Option<Retention>) -> HistoryScript {
-    let mut script = HistoryScript::new();
+fn script(retention: Option<Retention>) -> TestHistoryBuilder {
+    let mut script = TestHistoryBuilder::new();
     script.retention = retention;
     script.push(What::Role {
         member: 1,
@@ -21,14 +21,14 @@ fn script(retention: Option<Retention>) -> HistoryScript {
 
 /// Records two puts, one second apart. They create the key-value revisions 2 and 3. Returns the call numbers of the two
 /// puts.
-fn write_two(script: &mut HistoryScript) -> [u64; 2] {
+fn write_two(script: &mut TestHistoryBuilder) -> [u64; 2] {
     let first = script.execute("a", 1, None, put("/k", "1"));
     script.wait_ms(1_000);
     [first, script.execute("a", 1, None, put("/k", "1"))]
 }
 
 #[test]
-fn only_revisions_older_than_the_retention_may_be_compacted() {
+fn automatic_compaction_must_keep_revisions_within_the_retention_period() {
     // At the compaction, revision 3 is one second old and revision 2 is two seconds old.
     for (ms, oldest, is_early) in [
         (900, 2, false),
@@ -54,7 +54,7 @@ fn only_revisions_older_than_the_retention_may_be_compacted() {
 }
 
 #[test]
-fn configured_number_of_revisions_must_be_retained() {
+fn automatic_compaction_must_keep_the_configured_number_of_revisions() {
     for (count, is_early) in [(1, false), (2, true)] {
         let mut script = script(Some(Retention::Revisions(count)));
         write_two(&mut script);
@@ -73,7 +73,7 @@ fn configured_number_of_revisions_must_be_retained() {
 }
 
 #[test]
-fn automatic_compaction_while_it_is_disabled_violates_p17() {
+fn automatic_compaction_is_a_violation_when_no_retention_is_configured() {
     let mut script = script(None);
     write_two(&mut script);
     script.wait_ms(10_000);
@@ -124,7 +124,7 @@ fn revisions_older_than_the_retention_must_be_compacted_in_time() {
 }
 
 #[test]
-fn manual_compaction_can_replace_a_due_automatic_compaction() {
+fn automatic_compaction_is_not_required_after_a_manual_compaction() {
     let mut script = script(Some(Retention::TimeMs(1_000)));
     write_two(&mut script);
     script.execute("a", 1, None, Op::Compact { revision: 3 });
@@ -134,7 +134,7 @@ fn manual_compaction_can_replace_a_due_automatic_compaction() {
 }
 
 #[test]
-fn automatic_compaction_is_validated_against_the_state_at_its_log_index() {
+fn automatic_compaction_must_have_the_result_that_the_model_expects() {
     let after = |decision: &str| {
         let mut script = script(Some(Retention::TimeMs(1)));
         write_two(&mut script);

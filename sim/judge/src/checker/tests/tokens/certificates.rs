@@ -12,8 +12,8 @@ const CERTIFICATE: u64 = 1_000_000;
 
 /// Builds a cluster that has auth enabled. One client has a certificate whose common name (CN) is alice. Returns the
 /// history builder and the call number of root's login.
-fn script_with_certificate() -> (HistoryScript, u64) {
-    let (mut script, root) = HistoryScript::with_auth();
+fn script_with_certificate() -> (TestHistoryBuilder, u64) {
+    let (mut script, root) = TestHistoryBuilder::with_auth();
     script.push(What::Certified {
         client: "service".into(),
         user: "alice".into(),
@@ -26,7 +26,12 @@ fn script_with_certificate() -> (HistoryScript, u64) {
 
 /// Records a call from the client that holds alice's certificate, and returns the call number. `decided` is the result
 /// of the call. If `is_named` is true, the call's log entry names alice as its user. Otherwise the entry names no user.
-fn call(script: &mut HistoryScript, op: Op, decided: Result<(), Refusal>, is_named: bool) -> u64 {
+fn call(
+    script: &mut TestHistoryBuilder,
+    op: Op,
+    decided: Result<(), Refusal>,
+    is_named: bool,
+) -> u64 {
     let call = script.invoke("service", 1, None, op);
     let request = script.propose(call);
     let revision = script.model().accounts().revision();
@@ -38,7 +43,7 @@ fn call(script: &mut HistoryScript, op: Op, decided: Result<(), Refusal>, is_nam
 }
 
 #[test]
-fn certificate_survives_a_password_change_but_not_user_deletion() {
+fn certificate_works_after_a_password_change_but_not_after_user_deletion() {
     let (mut script, root) = script_with_certificate();
     call(&mut script, put("/app/x", "1"), Ok(()), true);
     script.execute("root", 1, Some(root), change_password("alice", "new"));
@@ -55,7 +60,7 @@ fn certificate_survives_a_password_change_but_not_user_deletion() {
 }
 
 #[test]
-fn log_entry_must_carry_the_user_of_the_client_certificate() {
+fn log_entry_must_name_the_user_from_the_client_certificate() {
     let (mut script, _) = script_with_certificate();
     let empty = Err(Refusal::UserEmpty);
     let put = call(&mut script, put("/app/x", "1"), empty, false);

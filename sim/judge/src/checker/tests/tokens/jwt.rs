@@ -9,7 +9,7 @@ use crate::record::{Op, Outcome, Signed, SignedRules, What};
 /// JWT TTL in these tests, in milliseconds.
 const TTL_MS: i64 = 10_000;
 
-impl HistoryScript {
+impl TestHistoryBuilder {
     /// Records a login that issues a JWT, and returns the login's call number. The JWT claims the auth revision
     /// `revision`, and is valid for `lives_ms` milliseconds.
     fn log_in_with_jwt(
@@ -69,8 +69,8 @@ impl HistoryScript {
 /// alice have logged in.
 ///
 /// Returns the history builder, the call number of root's login, and the call number of alice's login.
-fn logged_in() -> (HistoryScript, u64, u64) {
-    let mut script = HistoryScript::new();
+fn logged_in() -> (TestHistoryBuilder, u64, u64) {
+    let mut script = TestHistoryBuilder::new();
     script.signed = Some(SignedRules {
         ttl_s: 10,
         verify_only: vec![3],
@@ -84,12 +84,12 @@ fn logged_in() -> (HistoryScript, u64, u64) {
     (script, root, alice)
 }
 
-fn revision(script: &HistoryScript) -> u64 {
+fn revision(script: &TestHistoryBuilder) -> u64 {
     script.model().accounts().revision()
 }
 
 #[test]
-fn jwt_needs_the_latest_auth_revision_for_kv_calls_but_not_admin_calls() {
+fn jwt_with_an_old_auth_revision_fails_kv_calls_but_not_admin_calls() {
     let (mut script, root, alice) = logged_in();
     script.execute("alice", 3, Some(alice), put("/app/x", "1"));
     script.execute("root", 1, Some(root), user_add("bob", "b"));
@@ -153,7 +153,7 @@ fn password_change_invalidates_a_jwt() {
 }
 
 #[test]
-fn jwt_must_claim_the_auth_revision_current_at_its_login() {
+fn jwt_must_contain_the_auth_revision_at_the_time_of_login() {
     for off in [-1, 1] {
         let (mut script, ..) = logged_in();
         let wrong = revision(&script).checked_add_signed(off).unwrap();
@@ -164,7 +164,7 @@ fn jwt_must_claim_the_auth_revision_current_at_its_login() {
 }
 
 #[test]
-fn jwt_must_have_the_configured_ttl_on_the_signers_clock() {
+fn jwt_lifetime_must_equal_the_ttl_on_the_signing_members_clock() {
     for (lives_ms, property) in [(TTL_MS - 1_100, "P7"), (TTL_MS + 100, "P17")] {
         let (mut script, ..) = logged_in();
         let now = revision(&script);
@@ -185,7 +185,7 @@ fn jwt_must_have_the_configured_ttl_on_the_signers_clock() {
 
 /// Makes the wall clock of `member` run `ahead_ms` milliseconds ahead of the simulated time, from this point of the
 /// history on.
-fn set_clock(script: &mut HistoryScript, member: u64, ahead_ms: i64) {
+fn set_clock(script: &mut TestHistoryBuilder, member: u64, ahead_ms: i64) {
     script.push(What::Clock {
         member,
         ahead_us: ahead_ms * 1_000,
@@ -234,7 +234,7 @@ fn externally_signed_jwt_is_valid_for_the_user_it_names() {
 }
 
 #[test]
-fn cannot_sign_jwt_error_needs_a_verify_only_member_and_correct_password() {
+fn verify_only_member_may_refuse_to_sign_only_after_a_correct_password() {
     let (mut script, ..) = logged_in();
     let login = script.invoke("alice", 3, None, login("alice", "old"));
     script.respond(login, Err(Refusal::VerifyOnly));
@@ -262,7 +262,7 @@ fn cannot_sign_jwt_error_needs_a_verify_only_member_and_correct_password() {
 fn jwt_identifies_its_user_even_while_auth_is_disabled() {
     // The write is sent before auth is enabled and is committed afterwards.
     let late_write = |is_named| {
-        let mut script = HistoryScript::new();
+        let mut script = TestHistoryBuilder::new();
         script.signed = Some(SignedRules {
             ttl_s: 10,
             verify_only: Vec::new(),
@@ -303,7 +303,7 @@ fn member_accepts_a_jwt_before_applying_the_login_that_issued_it() {
 }
 
 #[test]
-fn jwt_on_a_serializable_read_is_checked_against_the_state_that_served_it() {
+fn serializable_read_checks_a_jwt_against_the_state_that_it_reads() {
     let (mut script, root, alice) = logged_in();
     script.execute("root", 1, Some(root), user_add("bob", "b"));
     let old = script.index();
@@ -320,7 +320,7 @@ fn jwt_on_a_serializable_read_is_checked_against_the_state_that_served_it() {
 }
 
 #[test]
-fn caller_whose_jwt_was_ignored_must_get_an_invalid_token_error() {
+fn invalid_token_error_is_required_when_a_member_ignored_an_expired_jwt() {
     // The JWT has expired, and the member that handles the call has not yet applied AuthEnable.
     let ignored = |error| {
         let (mut script, _, alice) = logged_in();

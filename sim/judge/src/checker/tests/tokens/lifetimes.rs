@@ -18,8 +18,8 @@ fn rules() -> TokenRules {
 
 /// Builds a cluster that has a leader and auth enabled. Returns the history builder and the call numbers of root's and
 /// alice's logins.
-fn logged_in(rules: TokenRules) -> (HistoryScript, u64, u64) {
-    let (mut script, root) = HistoryScript::with_auth_and_rules(rules);
+fn logged_in(rules: TokenRules) -> (TestHistoryBuilder, u64, u64) {
+    let (mut script, root) = TestHistoryBuilder::with_auth_and_rules(rules);
     script.push(What::Role {
         member: 1,
         term: 1,
@@ -90,8 +90,8 @@ fn token_must_not_expire_early() {
 }
 
 #[test]
-fn unused_token_must_expire() {
-    let idle = |between: &dyn Fn(&mut HistoryScript), drift_ppm| {
+fn unused_token_must_expire_after_the_idle_limit() {
+    let idle = |between: &dyn Fn(&mut TestHistoryBuilder), drift_ppm| {
         let (mut script, _, alice) = logged_in(TokenRules {
             drift_ppm,
             ..rules()
@@ -110,9 +110,9 @@ fn unused_token_must_expire() {
     assert_passes(&idle(&|_| {}, 50_000).0);
     // A fault, a restart or a leader change resets the timer.
     assert_passes(&idle(&|script| script.push(fault("kill n2")), 0).0);
-    let restart = |script: &mut HistoryScript| script.restart(2, script.index());
+    let restart = |script: &mut TestHistoryBuilder| script.restart(2, script.index());
     assert_passes(&idle(&restart, 0).0);
-    let leads = |script: &mut HistoryScript| {
+    let leads = |script: &mut TestHistoryBuilder| {
         script.push(What::Role {
             member: 2,
             term: 2,
@@ -141,8 +141,8 @@ fn token_stays_valid_while_it_is_refreshed_or_used() {
 }
 
 #[test]
-fn token_use_must_be_followed_by_a_timely_refresh() {
-    let used = |before_ms, after: &dyn Fn(&mut HistoryScript, u64)| {
+fn token_must_be_refreshed_soon_after_each_use() {
+    let used = |before_ms, after: &dyn Fn(&mut TestHistoryBuilder, u64)| {
         let (mut script, root, alice) = logged_in(rules());
         script.wait_ms(before_ms);
         let call = script.execute("alice", 2, Some(alice), put("/app/x", "1"));
@@ -156,17 +156,17 @@ fn token_use_must_be_followed_by_a_timely_refresh() {
     assert_violates(&history, "P7", &calls, &words);
     // The login itself counts as a refresh.
     assert_passes(&used(16_000, &|_, _| {}).0);
-    let refresh = |script: &mut HistoryScript, alice: u64| {
+    let refresh = |script: &mut TestHistoryBuilder, alice: u64| {
         script.wait_ms(16_000);
         script.refresh(&[alice]);
     };
     assert_passes(&used(20_000, &refresh).0);
-    let cut = |script: &mut HistoryScript, _| {
+    let cut = |script: &mut TestHistoryBuilder, _| {
         let what = "cut n1 <-> n2+n3".into();
         script.push(What::Fault { what });
     };
     assert_passes(&used(20_000, &cut).0);
-    let end = |script: &mut HistoryScript, _| {
+    let end = |script: &mut TestHistoryBuilder, _| {
         script.execute("alice", 1, None, Op::AuthStatus {});
         let root = script.log_in("root", 1, "root", "r");
         script.execute("root", 1, Some(root), change_password("alice", "new"));
@@ -175,7 +175,7 @@ fn token_use_must_be_followed_by_a_timely_refresh() {
 }
 
 #[test]
-fn only_the_least_recently_refreshed_token_is_evicted() {
+fn login_over_the_user_limit_evicts_the_least_recently_refreshed_token() {
     let rules = TokenRules {
         per_user_max: 2,
         ..rules()
@@ -206,7 +206,7 @@ fn only_the_least_recently_refreshed_token_is_evicted() {
 }
 
 #[test]
-fn login_is_rejected_exactly_when_the_token_table_is_full() {
+fn too_many_tokens_error_is_returned_exactly_when_the_limit_is_reached() {
     let full = |total_max, answer: Result<Reply, Refusal>| {
         let (mut script, _, _) = logged_in(TokenRules {
             total_max,
@@ -247,7 +247,7 @@ fn verdict_names_the_lagging_member_that_rejected_a_new_token() {
 }
 
 #[test]
-fn internal_log_entry_with_an_unrecognised_result_is_undecided() {
+fn unknown_result_of_a_token_refresh_gives_an_undecided_verdict() {
     let (mut script, _, alice) = logged_in(rules());
     script.refresh(&[alice]);
     let mut history = script.history();
