@@ -136,7 +136,7 @@ impl AdminClient {
             let response = response.ok_or_else(|| broken("the stream ended"))?;
             if response.canceled {
                 return Err(broken(
-                    "the revisions written during the plan have already been compacted",
+                    "cannot replay the writes made during the plan, because their revisions have been compacted",
                 ));
             }
             for event in response.events {

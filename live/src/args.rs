@@ -146,7 +146,7 @@ impl Args {
             let address = address_in(&url).filter(|_| url.starts_with("https://") == uses_tls);
             let address = address.ok_or_else(|| {
                 usage(format!(
-                    "--endpoints {}: expected http://HOST:PORT, or https://HOST:PORT for all endpoints",
+                    "--endpoints {}: expected http://HOST:PORT or https://HOST:PORT; with TLS, every endpoint must use https",
                     text.escape_debug()
                 ))
             })?;

@@ -70,7 +70,8 @@ pub(crate) async fn run(args: &Args) -> Result<SessionResults, LiveError> {
         if !runner.initial.other_users.is_empty() {
             if disables_auth(&plan) {
                 return Err(LiveError::Usage(format!(
-                    "{}: the plan disables authentication, which the cluster's other users need",
+                    "{}: cannot run this plan, because it disables authentication and the cluster has other users \
+                     who rely on authentication",
                     plan.name
                 )));
             }
@@ -139,19 +140,19 @@ fn ensure_cluster_is_usable(
     let leftover = run_users.count();
     if leftover > 0 && !beside_others {
         return reject(&format!(
-            "the cluster has {leftover} users from a gatehouse-live run that was killed or is still active: use \
-             --clean to remove them"
+            "the cluster has {leftover} users that another gatehouse-live run created; that run was killed or is \
+             still active: use --clean to remove those users"
         ));
     }
     match initial.other_users.len() {
         0 if initial.has_root && !initial.is_auth_enabled => reject(
-            "authentication is off and a root user exists, so root's password cannot be verified: enable \
+            "cannot verify root's password, because the root user exists but authentication is off: either enable \
              authentication or delete the root user",
         ),
         0 => Ok(()),
         _ if !initial.is_auth_enabled => reject(
-            "authentication is off and the cluster has users other than root: plans enable authentication, which \
-             would force those users to log in",
+            "cannot test this cluster, because it has users other than root while authentication is off: test \
+             plans enable authentication, which would force those users to log in",
         ),
         others if !beside_others => reject(&format!(
             "the cluster has {others} users besides root: use --beside-others to run anyway"

@@ -13,10 +13,10 @@
 
 #[cfg(not(madsim))]
 compile_error!(
-    "the simulator needs `--cfg madsim`. Inside a checkout, `cargo build`, `cargo run` and `cargo test` set it \
-     automatically. If RUSTFLAGS is set (even to an empty value), it overrides that, so unset it. Outside a \
-     checkout, run: RUSTFLAGS='--cfg madsim --cfg getrandom_backend=\"linux_getrandom\"' cargo install --git URL \
-     gatehouse-sim"
+    "the simulator must be built with `--cfg madsim`. Inside a checkout, `cargo build`, `cargo run` and `cargo \
+     test` set this flag automatically, unless RUSTFLAGS is set. In that case unset RUSTFLAGS, even if its value is \
+     empty. Outside a checkout, run: RUSTFLAGS='--cfg madsim --cfg getrandom_backend=\"linux_getrandom\"' cargo \
+     install --git URL gatehouse-sim"
 );
 
 extern crate simulated_tokio as tokio;

@@ -80,7 +80,9 @@ impl BucketCursor {
             let damaged = |what| BoltError::Damaged { page: number, what };
             if page.header.kind == BoltPageType::Leaf {
                 let row = parse_row(&page.bytes, element);
-                let row = row.ok_or(damaged("has a row that is out of bounds"))?;
+                let row = row.ok_or(damaged(
+                    "has a key-value pair that extends beyond the end of the page",
+                ))?;
                 if self
                     .previous_key
                     .as_ref()
@@ -92,7 +94,9 @@ impl BucketCursor {
                 return Ok(Some(row));
             }
             let child = child(&page.bytes, element);
-            let child = child.ok_or(damaged("has more child pointers than fit in it"))?;
+            let child = child.ok_or(damaged(
+                "is too small for the number of child pointers that its header claims",
+            ))?;
             self.visit(database, child)?;
         }
         Ok(None)
@@ -126,7 +130,7 @@ impl<F: Read + Seek> BoltDatabase<F> {
         let mut buckets = Vec::new();
         while let Some(BoltRow { key, value }) = cursor.next(self)? {
             let BoltValue::Bucket(bucket) = value else {
-                let what = "has a plain value where a bucket is expected";
+                let what = "contains a plain value where a bucket was expected";
                 return Err(BoltError::Damaged { page: root, what });
             };
             buckets.push((key, bucket));
@@ -156,7 +160,7 @@ fn parse_inline_page(bytes: Bytes) -> Result<BoltPage, BoltError> {
         .and_then(BoltPageHeader::parse);
     // An inline page has no page number and cannot have children.
     let head = head.filter(|head| head.kind == BoltPageType::Leaf && head.number == 0);
-    let what = "(inline bucket) is not a valid leaf page";
+    let what = "(the inline page of a small bucket) is not a valid leaf page";
     let head = head.ok_or(BoltError::Damaged { page: 0, what })?;
     Ok(BoltPage {
         header: head,

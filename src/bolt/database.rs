@@ -85,31 +85,34 @@ impl<F: Read + Seek> BoltDatabase<F> {
         let damaged = |what| BoltError::Damaged { page: number, what };
         if number < 2 || number >= self.meta.pages {
             return Err(damaged(
-                "is referenced, but its page number is out of range",
+                "is referenced, but is outside the range of valid page numbers",
             ));
         }
         self.file
             .seek(SeekFrom::Start(number * self.meta.page_size))?;
-        let size =
-            usize::try_from(self.meta.page_size).expect("the page size is one of PAGE_SIZES");
+        let size = usize::try_from(self.meta.page_size)
+            .expect("the page size fits in usize, because it is one of PAGE_SIZES");
         let mut bytes = vec![0; size];
         self.file.read_exact(&mut bytes)?;
         let head = bytes
             .first_chunk::<HEADER_BYTES>()
             .and_then(BoltPageHeader::parse);
         let parsed = head.filter(|head| head.kind != BoltPageType::Meta);
-        let parsed = parsed.ok_or(damaged("is neither a branch nor a leaf"))?;
+        let parsed = parsed.ok_or(damaged("is neither a branch page nor a leaf page"))?;
         if parsed.number != number {
-            return Err(damaged("has a header that states a different page number"));
+            return Err(damaged(
+                "has a header that contains the number of a different page",
+            ));
         }
         let pages = u64::from(parsed.overflow) + 1;
         let length = pages * self.meta.page_size;
         if pages > self.meta.pages - number || length > PAGE_BYTES_MAX {
-            return Err(damaged("claims too many overflow pages"));
+            return Err(damaged("has a header that claims too many overflow pages"));
         }
         if parsed.overflow > 0 {
             bytes.resize(
-                usize::try_from(length).expect("the length is at most PAGE_BYTES_MAX"),
+                usize::try_from(length)
+                    .expect("the page length fits in usize, because it is at most PAGE_BYTES_MAX"),
                 0,
             );
             self.file.read_exact(&mut bytes[size..])?;

@@ -66,7 +66,8 @@ impl BoltMetaPage {
         let mut page = head.bytes().to_vec();
         page.extend(MAGIC.to_le_bytes());
         page.extend(VERSION.to_le_bytes());
-        let size = u32::try_from(self.page_size).expect("the page size is one of PAGE_SIZES");
+        let size = u32::try_from(self.page_size)
+            .expect("the page size fits in u32, because it is one of PAGE_SIZES");
         page.extend(size.to_le_bytes());
         page.extend(0_u32.to_le_bytes());
         // The root is a bucket too, so it has a sequence number. This writer leaves it at 0.

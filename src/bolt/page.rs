@@ -90,11 +90,15 @@ pub(super) fn child(page: &[u8], at: usize) -> Option<u64> {
 /// Reads the little-endian `u32` at offset `at`, which must be within `bytes`.
 pub(super) fn read_u32(bytes: &[u8], at: usize) -> u32 {
     let bytes = bytes[at..].first_chunk();
-    u32::from_le_bytes(*bytes.expect("the caller has checked the bounds"))
+    u32::from_le_bytes(
+        *bytes.expect("the caller has checked that 4 bytes are available at this offset"),
+    )
 }
 
 /// Reads the little-endian `u64` at offset `at`, which must be within `bytes`.
 pub(super) fn read_u64(bytes: &[u8], at: usize) -> u64 {
     let bytes = bytes[at..].first_chunk();
-    u64::from_le_bytes(*bytes.expect("the caller has checked the bounds"))
+    u64::from_le_bytes(
+        *bytes.expect("the caller has checked that 8 bytes are available at this offset"),
+    )
 }

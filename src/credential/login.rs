@@ -171,7 +171,7 @@ impl PendingLogin<'_> {
                 assert_eq!(
                     key.prefix_hash,
                     prefix.hash(),
-                    "the issued token must contain the prefix hash that the login proposed"
+                    "the token hash in the applied Authenticate entry must equal the hash of the token that this login generated"
                 );
                 let token = prefix.token(key.index);
                 Ok(Some(SuccessfulLogin { token, outcome }))

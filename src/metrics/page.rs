@@ -109,7 +109,7 @@ impl MetricsResponse {
         self.0
             .sort_unstable_by(|one, other| one.name().cmp(other.name()));
         let text = TextEncoder::new().encode_to_string(&self.0);
-        text.expect("every metric has a name and a value, and writing to a String cannot fail")
+        text.expect("encoding the metrics cannot fail: each metric has a name and a value, and the output is a String")
     }
 }
 

@@ -62,7 +62,8 @@ pub enum MemberError {
     /// may start, it must ask those members whether it has run before. If it has, then it is not new but has lost its
     /// data.
     #[error(
-        "this member has no data; before it bootstraps, it must confirm with its peers that it has never run before"
+        "this member has no data; before it bootstraps a new cluster, its peers must confirm that this member has \
+         never run before"
     )]
     Blank,
     /// The cluster version is newer than this member's version.

@@ -49,8 +49,8 @@ pub enum StorageError {
     Unclaimed,
     /// The store belongs to another cluster.
     #[error(
-        "the store belongs to cluster {found:016x}, not to {expected:016x}, and the member recorded in it matches \
-         neither --name nor --initial-advertise-peer-urls"
+        "the store belongs to cluster {found:016x}, not to cluster {expected:016x}. The stored member's name does \
+         not match --name, and its peer URLs do not match --initial-advertise-peer-urls"
     )]
     ForeignCluster {
         /// Cluster id recorded in the store.
@@ -60,8 +60,8 @@ pub enum StorageError {
     },
     /// The store belongs to another member.
     #[error(
-        "the store belongs to member {found:016x}, not to {expected:016x}, and that member matches neither --name \
-         nor --initial-advertise-peer-urls"
+        "the store belongs to member {found:016x}, not to member {expected:016x}. The stored member's name does \
+         not match --name, and its peer URLs do not match --initial-advertise-peer-urls"
     )]
     ForeignMember {
         /// Member id recorded in the store.
@@ -71,9 +71,9 @@ pub enum StorageError {
     },
     /// The store has rolled back: it lacks transactions that the separate commit counter file records as durable.
     #[error(
-        "the store has lost {missing} commits: its latest is number {found}, but number {noted} was durable. The store or its \
-         journal is damaged, missing, or an older copy. This member has lost acknowledged writes and must not \
-         serve: restore the newest files, or {REPLACE}"
+        "the store has lost {missing} commits: its latest commit is number {found}, but commit number {noted} had \
+         already been made durable. The store or its journal is damaged, missing, or an older copy. This member has \
+         lost acknowledged writes and must not serve: restore the newest files, or {REPLACE}"
     )]
     LostCommits {
         /// Number of the store's latest commit.
@@ -103,8 +103,8 @@ pub enum StorageError {
     },
     /// The write-ahead log (journal) does not match the store: it is missing, older, newer or from another store.
     #[error(
-        "the journal, member.journal, {how} the store, member.redb: the latest acknowledged writes may be missing \
-         from both. Restore both files from the same point in time, or {REPLACE}"
+        "the journal, member.journal, {how} the store, member.redb: the latest acknowledged writes may be in \
+         neither file. Restore both files from the same point in time, or {REPLACE}"
     )]
     OtherJournal {
         /// Words that the error message inserts between "the journal" and "the store", such as "is older than".
@@ -112,8 +112,9 @@ pub enum StorageError {
     },
     /// The blob file, which holds large values, is damaged or older than the store.
     #[error(
-        "the file of large values, member.blobs, is damaged or older than the store, member.redb: it lacks the \
-         last value that was written. Restore both files from the same point in time, or {REPLACE}"
+        "the file of large values, member.blobs, is damaged or older than the store, member.redb: the last large \
+         value that was written is missing from member.blobs. Restore both files from the same point in time, or \
+         {REPLACE}"
     )]
     OtherBlobs,
     /// The commit counter file belongs to another store.

@@ -54,7 +54,7 @@ fn malformed(what: &str) -> EntryDecodeError {
 impl EntryDecodeError {
     /// Returns the error for a log entry whose operation this Gatehouse version does not know.
     pub(crate) fn unknown() -> EntryDecodeError {
-        malformed("the entry has no operation that this version knows")
+        malformed("the entry contains no operation that is known to this version of Gatehouse")
     }
 }
 
@@ -159,7 +159,7 @@ fn caller_from_pb(header: pb::RequestHeader) -> Result<Caller, EntryDecodeError>
 
 fn hash_from_pb(hash: &[u8]) -> Result<[u8; 32], EntryDecodeError> {
     hash.try_into()
-        .map_err(|_| malformed("the SHA-256 hash of an auth token's prefix is not 32 bytes long"))
+        .map_err(|_| malformed("the entry's SHA-256 hash of an auth token is not 32 bytes long"))
 }
 
 fn op_to_pb(op: &Op) -> PbOp {
@@ -408,7 +408,7 @@ fn authenticate_from_pb(
 
 fn hash_to_text(hash: &PasswordHash) -> String {
     String::from_utf8(hash.0.to_vec())
-        .expect("a password hash is UTF-8: either bcrypt output or a protobuf string")
+        .expect("a password hash is always valid UTF-8, because it comes from bcrypt or from a protobuf string field")
 }
 
 fn text_to_hash(text: String) -> PasswordHash {

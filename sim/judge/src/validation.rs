@@ -178,7 +178,8 @@ impl EventValidator {
         }
         if let Op::LeaseGrant { lease: 0, .. } | Op::Lock { lease: 0, .. } = **op {
             let what = format!(
-                "call {call} grants a lease or takes a lock with lease id 0; a history needs explicit lease ids"
+                "call {call} uses lease id 0 to grant a lease or take a lock; the checker requires the client to \
+                 choose a non-zero lease id"
             );
             return invalid("op", what);
         }

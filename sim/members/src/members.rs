@@ -132,7 +132,8 @@ impl Members {
         let _ = self.machine_of(member);
         let mut addresses = (1..).zip(&self.addresses);
         let own = addresses.find(|(id, _)| *id == member);
-        *own.expect("every machine has its address").1
+        *own.expect("every member that has a machine also has an address")
+            .1
     }
 
     /// Returns the member number of the current raft leader, or `None` if no member reports that it is the leader.
@@ -245,7 +246,9 @@ fn boot(
                 && !disk.has_no_power()
                 && !disk.is_rotten()
             {
-                panic!("n{member} of the simulated etcd stopped: {error}");
+                panic!(
+                    "member n{member} of the simulated etcd cluster stopped unexpectedly: {error}"
+                );
             }
         }
     };

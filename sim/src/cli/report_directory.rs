@@ -76,7 +76,7 @@ impl ReportDirectory {
         let mut paths = (2..).map(|number| self.directory.join(format!("{name}.{number}.jsonl")));
         let backup = paths
             .find(|path| !path.exists())
-            .expect("the sequence of file numbers is unbounded");
+            .expect("an endless sequence of numbered file names contains an unused one");
         for extension in ["jsonl", "toml"] {
             let file = path.with_extension(extension);
             // The plan is copied, not moved, because the user may have edited this very file and be running it.
@@ -95,7 +95,7 @@ impl ReportDirectory {
         let names = std::iter::once(name.to_owned()).chain(names);
         let mut paths = names.map(|name| self.directory.join(format!("{name}.jsonl")));
         let path = paths.find(|path| !self.written.contains(path));
-        let path = path.expect("the sequence of file numbers is unbounded");
+        let path = path.expect("an endless sequence of numbered file names contains an unused one");
         self.written.insert(path.clone());
         path
     }
@@ -110,7 +110,7 @@ impl ReportDirectory {
         plan: &Plan,
     ) -> Result<PathBuf, HistoryError> {
         let history = self.store_if_needed(run)?;
-        let history = history.expect("the history of a failing run is always kept");
+        let history = history.expect("the history of a failing run is always written to a file");
         write_plan(&history, plan)
     }
 }

@@ -44,8 +44,8 @@ pub(super) async fn enforce_browser_rules(
     next: Next,
 ) -> Response {
     if !secure && !allows(&rules.hosts, host(&request)) {
-        let text = "The requested host name is not in --host-whitelist. Add it there or use TLS. Without this check, any web \
-         page could reach the member through a browser (CVE-2018-5702).\n";
+        let text = "The requested host name is not in --host-whitelist. Add it there or use TLS. Host names are checked \
+         because any web page could otherwise reach this member through a browser (CVE-2018-5702).\n";
         return plain(StatusCode::MISDIRECTED_REQUEST, text);
     }
     let origin = allowed_origin(&rules, request.headers());

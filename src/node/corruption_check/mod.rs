@@ -73,7 +73,8 @@ impl CorruptionChecker {
         if reports.is_inconclusive() && !was_inconclusive {
             tracing::warn!(
                 index = reports.index,
-                "corruption check is inconclusive: members have different data, and too few responded to form a quorum"
+                "corruption check is inconclusive: members reported different data, and too few members responded \
+                 to tell which data is correct"
             );
             return true;
         }
@@ -86,7 +87,7 @@ impl CorruptionChecker {
             tracing::error!(
                 member = format!("{id:016x}"),
                 index = reports.index,
-                "a member's data differs from that of other members: raising the CORRUPT alarm"
+                "raising the CORRUPT alarm for a member whose data differs from the data of other members"
             );
             let deadline = Instant::now() + self.node.config().request_timeout();
             if let Err(reason) = self.node.raise_alarm(id, alarm, deadline).await {

@@ -96,7 +96,7 @@ fn find_own_ids(response: &MembersResponse, own: &str) -> Result<(u64, u64), Str
     };
     match response.members.iter().find(is_own) {
         None => Err(format!(
-            "the cluster has no member with the peer address {own}: add this member first"
+            "the cluster has no member with the peer address {own}: add this member to the cluster before starting it"
         )),
         // A member with a name has run before. It has lost votes and acknowledgements that its peers rely on.
         Some(member) if !member.name.is_empty() => Err(lost_data_message(member.id)),

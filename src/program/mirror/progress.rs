@@ -87,7 +87,7 @@ impl ProgressReporter {
         match self.phase {
             MirrorPhase::Connecting => "connecting".to_owned(),
             MirrorPhase::Copying(keys) => {
-                format!("copying: {keys} keys compared, {changes} changed in the destination")
+                format!("copying: {keys} keys compared, {changes} keys changed in the destination")
             }
             MirrorPhase::Following(revisions) => {
                 format!("following: {revisions} revisions behind, {changes} changes copied")

@@ -70,8 +70,8 @@ impl MirrorSession<'_> {
             return Ok(None);
         }
         let text = if was_reversed {
-            "the destination's keys have since been mirrored back to --from, and may have changed in the \
-             destination after that; use --overwrite to make them equal to those of --from"
+            "the destination's keys have since been mirrored back to --from, and clients may have changed them in \
+             the destination afterwards; use --overwrite to make the destination's keys equal to the keys in --from"
         } else {
             "the destination holds a copy of another cluster, or of a different history of the source (as after a \
              restore from a backup); use --overwrite to start again"
@@ -148,8 +148,8 @@ impl MirrorSession<'_> {
         match existing.peek().await? {
             None => Ok(()),
             Some(_) => {
-                let text = "keys with this prefix already exist; use --overwrite to replace them and to delete those that \
-                 --from does not have";
+                let text = "keys with this prefix already exist; use --overwrite to replace them, which also deletes every \
+                 key with this prefix that does not exist in --from";
                 Err(MirrorError::Permanent(self.to.with_endpoint(text)))
             }
         }

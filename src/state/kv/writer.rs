@@ -39,7 +39,7 @@ impl ValueSource for StoredAndPendingValues<'_> {
             .ok()
             .and_then(|sub| self.written.get(sub));
         Ok(written
-            .expect("every change in the entry's revision was made by this writer")
+            .expect("every change in the revision being written was made by this `KvWriter`")
             .clone())
     }
 }

@@ -138,7 +138,9 @@ impl BlobAllocator {
 }
 
 fn blocks(bytes: Range<u64>) -> Range<usize> {
-    let block = |byte: u64| usize::try_from(byte).expect("a file fits into the address space");
+    let block = |byte: u64| {
+        usize::try_from(byte).expect("a block number of the blob file always fits in a usize")
+    };
     block(bytes.start / BLOCK)..block(bytes.end.div_ceil(BLOCK))
 }
 

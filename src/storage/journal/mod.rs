@@ -101,8 +101,9 @@ impl Journal {
     ) -> Result<(Journal, Vec<pb::JournalRecord>), StorageError> {
         let len = file.len().map_err(redb::Error::Io)?;
         if len > BYTES_MAX {
-            let what =
-                format!("the journal file has {len} bytes, which is more than any valid journal");
+            let what = format!(
+                "the journal file is {len} bytes long, which exceeds the maximum size of a valid journal"
+            );
             return Err(StorageError::corrupt(what));
         }
         let mut bytes = vec![0; usize::try_from(len).unwrap_or(usize::MAX)];

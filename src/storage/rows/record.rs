@@ -264,7 +264,7 @@ pub(in crate::storage) fn decode_entry(index: u64, row: &[u8]) -> Result<Entry, 
         Ok(entry)
     } else {
         Err(StorageError::corrupt(format!(
-            "the row of {} holds an entry with a different index, {}",
+            "the row that should hold {} holds the entry with index {} instead",
             what(),
             entry.index
         )))

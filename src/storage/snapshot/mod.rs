@@ -308,8 +308,9 @@ impl StoreSnapshot {
         blobs: Option<&BlobReader>,
         batch: &mut SnapshotRowBatch,
     ) -> Result<(), StorageError> {
-        let after =
-            after.map(|key| K::unpack(key).expect("the cursor holds a key that `pack` produced"));
+        let after = after.map(|key| {
+            K::unpack(key).expect("the cursor's key can be decoded, because `pack` encoded it")
+        });
         let start = after.map_or(Bound::Unbounded, Bound::Excluded);
         let rows = match self.store.open_table(definition) {
             // Only the v2 table can be missing. Startup has checked the others.

@@ -497,7 +497,7 @@ pub(super) fn get_or_open<'a, 't, K: PrintableTableKey>(
 }
 
 pub(super) fn encode_raft(message: &impl protobuf::Message) -> Vec<u8> {
-    message
-        .write_to_bytes()
-        .expect("a small message without required fields always encodes")
+    message.write_to_bytes().expect(
+        "encoding cannot fail, because the protobuf message is small and has no required fields",
+    )
 }

@@ -37,7 +37,8 @@ pub(super) fn cluster(profile: FuzzProfile, rng: &mut Rng) -> ClusterSpec {
             defaults.snapshot_count
         },
         snapshot_part_bytes: if short_log {
-            usize::try_from(rng.between(100, 3_000)).expect("the part size fits in usize")
+            usize::try_from(rng.between(100, 3_000))
+                .expect("a snapshot part size of at most 3000 bytes fits in usize")
         } else {
             defaults.snapshot_part_bytes
         },

@@ -52,7 +52,7 @@ impl<'de, Own: DeserializeOwned, Rest: DeserializeOwned> Visitor<'de>
             .map_err(|error: toml::de::Error| A::Error::custom(error.message()))?;
         let rest = others.try_into().map_err(|error: toml::de::Error| {
             A::Error::custom(format!(
-                "{} (a top-level step or fault may also have these fields: {})",
+                "{} (these fields are also accepted, except inside a transaction: {})",
                 error.message(),
                 self.own.join(", ")
             ))

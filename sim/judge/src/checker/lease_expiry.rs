@@ -191,7 +191,8 @@ impl<'r, 'h> LeaseTracker<'r, 'h> {
             event: expiry.first_applied.event,
             property: "P21",
             sentence: format!(
-                "lease {id} expired at index {}, but {} was sent {} ms earlier to a stable cluster",
+                "lease {id} expired at index {}, although the renewal {} had been sent {} ms before the expiry and \
+                 the cluster was stable",
                 expiry.applied.index,
                 describe::call(renewal),
                 expiry

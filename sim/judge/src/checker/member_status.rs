@@ -59,8 +59,8 @@ fn wrong_health(
     let applied = evidence.applied_indices.max_during(call);
     (is_healthy && applied < floor).then(|| {
         format!(
-            "reported n{} as ready at applied index {applied}, but that member must reach index {floor} before it \
-             serves requests",
+            "reported n{} as ready at applied index {applied}, but the member must not serve requests until it has \
+             applied index {floor}",
             call.member
         )
     })
@@ -83,7 +83,7 @@ fn wrong_learner(evidence: &IndexedHistory<'_>, call: &ClientCall<'_>) -> Option
     }
     (!is_learner).then(|| {
         format!(
-            "was refused as not supported on a learner, but n{} was a voting member",
+            "was refused with the error that only a learner may return, but n{} was a voting member",
             call.member
         )
     })

@@ -122,7 +122,9 @@ impl TrackedElectionObserveRpc {
         let late = words::pair(received.get(self.permitted_len)?);
         Some((
             "P13",
-            format!("{call} received {late} after its user had lost the permission"),
+            format!(
+                "{call} received {late}, although its user had already lost read permission for the election"
+            ),
         ))
     }
 }

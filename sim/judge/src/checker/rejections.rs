@@ -239,7 +239,7 @@ fn report(
         (Op::Login { .. }, Refusal::NotEnabled) => (
             "P5",
             format!(
-                "{text} was refused as if auth were disabled, but it was enabled throughout the call"
+                "{text} was refused as if auth were disabled, but auth was enabled throughout the call"
             ),
         ),
         (_, Refusal::InvalidToken) => {
@@ -261,7 +261,7 @@ fn report(
             (
                 property,
                 format!(
-                    "{text} was refused with `{why}`, but no state during the call justifies that"
+                    "{text} was refused with `{why}`, but no state during the call justifies this error"
                 ),
             )
         }

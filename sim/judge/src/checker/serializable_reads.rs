@@ -45,7 +45,7 @@ pub(super) fn recheck(
         if let Some(index) = found.get(&number) {
             let sentence = format!(
                 "{} matches the state at index {index}, from which the member was allowed to serve it, but the \
-                 member reported serving it from index {hint}",
+                 member recorded index {hint} for this read",
                 describe::call(call)
             );
             findings.undecided(violation.event, sentence, calls);

@@ -72,8 +72,8 @@ pub(super) fn measure(
         let lasted_us = sent_us.saturating_sub(healed.at_us.max(revoked_us));
         if let (true, Some((end, _))) = (lasted_us > AFTER_HEALING_MAX_US, call.known_outcome()) {
             let sentence = format!(
-                "{} was allowed from a state before the revocation at index {since}, after {} ms without faults; \
-                 members must catch up within {} ms",
+                "{} was allowed by a stale state from before the revocation at index {since}, although there had \
+                 been no faults for {} ms; members must catch up within {} ms",
                 describe::call(call),
                 lasted_us / 1000,
                 AFTER_HEALING_MAX_US / 1000

@@ -100,8 +100,8 @@ impl ReadResponseChecker {
                 continue;
             }
             let sentence = format!(
-                "{} was served from index {}, but n{} had already served index {floor}, or the cluster had already \
-                 reached that index when the member joined",
+                "{} was served from index {}, which is too old: either n{} had already served index {floor}, or \
+                 the cluster had reached index {floor} before this member joined",
                 describe::call(call),
                 served.index,
                 served.member

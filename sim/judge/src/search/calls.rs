@@ -125,7 +125,8 @@ pub(super) fn read(history: &History) -> Result<Vec<ObservedCall<'_>>, Unsupport
             What::Signed(signed) => {
                 return Err(UnsupportedCall {
                     sentence: format!(
-                        "call {} yielded a JWT, whose validity depends on revisions and clocks that clients cannot see",
+                        "call {} obtained a JWT, which the search does not support: the validity of a JWT depends \
+                         on revisions and clocks that clients cannot see",
                         signed.call
                     ),
                     call: signed.call,

@@ -128,7 +128,7 @@ fn diagnose_contradiction(
             describe_call(&calls[*second])
         ),
         ResponseContradiction::Backwards { first, second } => format!(
-            "the revisions put {} after {}, but the former returned before the latter was sent",
+            "{} returned before {} was sent, but their revisions show that they took effect in the opposite order",
             describe_call(&calls[*second]),
             describe_call(&calls[*first])
         ),
@@ -222,7 +222,7 @@ fn longest_prefix(
 
 fn describe_prefix(calls: &[ObservedCall<'_>], deepest: &[usize], set: &BTreeSet<usize>) -> String {
     if deepest.is_empty() {
-        return "none of these calls can be the first of a valid order".to_owned();
+        return "no valid order can start with any of these calls".to_owned();
     }
     let names: Vec<String> = deepest
         .iter()
@@ -283,7 +283,7 @@ fn classify_violation(
                 "{name} returned {response}, which is wrong at every possible position in the order of calls"
             )
         }
-        _ => format!("{name} returned {response}, but should have been {expected_text}"),
+        _ => format!("{name} returned {response}, but the call should have been {expected_text}"),
     };
     (property, what)
 }

@@ -55,7 +55,8 @@ pub(crate) fn check_client_only(history: &History) -> Verdict {
         SearchOutcome::Misfit { call, sentence } => undecided("P4", sentence, vec![call]),
         SearchOutcome::Open { ordered, required } => {
             let sentence = format!(
-                "the linearization search hit its work limit; it ordered at most {ordered} of {required} calls"
+                "the linearization search reached its work limit without a result; its longest valid order has \
+                 {ordered} of the {required} calls"
             );
             undecided("search", sentence, Vec::new())
         }

@@ -29,7 +29,7 @@ const PROPERTIES: &[PropertyDescription] = &[
     },
     PropertyDescription {
         id: "P1",
-        name: "auth decisions in log order",
+        name: "auth decisions follow log order",
         headline: "a log entry was wrongly accepted or rejected",
         rule: "every member accepts or rejects a call according to the state at the call's log index",
     },
@@ -61,18 +61,18 @@ const PROPERTIES: &[PropertyDescription] = &[
         id: "P6",
         name: "token invalidation",
         headline: "an invalid token was accepted",
-        rule: "a token stops working when its user is deleted, its password changes or auth is disabled",
+        rule: "a token stops working when its user is deleted, the user's password changes or auth is disabled",
     },
     PropertyDescription {
         id: "P7",
         name: "valid tokens",
-        headline: "a valid token was rejected or expired",
+        headline: "a valid token was rejected, or a token expired too early",
         rule: "every member accepts a valid token, and a token in use does not expire",
     },
     PropertyDescription {
         id: "P8",
         name: "caller identity",
-        headline: "a log entry names the wrong caller",
+        headline: "a log entry was attributed to the wrong user",
         rule: "a log entry is executed as the user whose token the call presented",
     },
     PropertyDescription {
@@ -84,7 +84,7 @@ const PROPERTIES: &[PropertyDescription] = &[
     PropertyDescription {
         id: "P10",
         name: "derived data",
-        headline: "in-memory data derived from the stored state is out of date",
+        headline: "a member's in-memory data does not match the stored state from which it is derived",
         rule: "data derived from users and roles always equals the result of rebuilding it from scratch",
     },
     PropertyDescription {
@@ -103,7 +103,7 @@ const PROPERTIES: &[PropertyDescription] = &[
         id: "P13",
         name: "watch permissions",
         headline: "a watch was wrongly allowed, denied or cancelled",
-        rule: "a watch delivers events exactly as long as its caller has permission",
+        rule: "a watch delivers events while its caller has permission, and stops only when that permission is lost",
     },
     PropertyDescription {
         id: "P14",
@@ -120,7 +120,7 @@ const PROPERTIES: &[PropertyDescription] = &[
     PropertyDescription {
         id: "P16",
         name: "administration",
-        headline: "an administrative rule was broken",
+        headline: "a rule about administrators or administrative calls was broken",
         rule: "only root makes administrative calls, and root exists while auth is enabled",
     },
     PropertyDescription {
@@ -139,7 +139,8 @@ const PROPERTIES: &[PropertyDescription] = &[
         id: "P19",
         name: "locks and elections",
         headline: "a lock or election misbehaved",
-        rule: "one authorised client at a time holds a lock or leads; a client that gives up leaves no queue key",
+        rule: "a lock has one authorised holder, and an election one authorised leader, at a time; a client that stops \
+         waiting leaves no key behind",
     },
     PropertyDescription {
         id: "P20",
@@ -163,13 +164,13 @@ const PROPERTIES: &[PropertyDescription] = &[
         id: "P23",
         name: "maintenance without elections",
         headline: "maintenance caused an election",
-        rule: "neither a compaction nor defragmenting a follower causes a leader election",
+        rule: "neither a compaction nor the defragmentation of a follower causes a leader election",
     },
     PropertyDescription {
         id: "scenario",
         name: "the scenario's own expectation",
-        headline: "a step had an unexpected outcome",
-        rule: "each step has the outcome that its `expect` field states",
+        headline: "a step of the scenario had an unexpected outcome",
+        rule: "each step of a scenario has the outcome that its `expect` field states",
     },
     PropertyDescription {
         id: "panic",

@@ -62,7 +62,7 @@ impl FuzzArgs {
             let (file, backup) = FuzzResultsFile::create(&path)?;
             if let Some(backup) = backup {
                 let note = format!(
-                    "saved the results of an earlier fuzz session as {}",
+                    "backed up the results of an earlier `fuzz` command to {}",
                     backup.display()
                 );
                 report.warn(&note, ExitStatus::Success);

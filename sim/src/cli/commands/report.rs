@@ -218,7 +218,7 @@ fn summarise_directory(
     if !missed.is_empty() && args.format == OutputFormat::Text {
         writeln!(
             out,
-            "undecided: no run reached the coverage points listed above"
+            "undecided: testing was incomplete, because no run reached the situations (coverage points) listed above"
         )?;
     }
     Ok(if missed.is_empty() {

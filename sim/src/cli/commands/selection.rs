@@ -27,7 +27,7 @@ pub(crate) fn select_plan(plan_args: &PlanSelectionArgs) -> Result<SelectedPlan,
     let usage = |problem: &str| Err(CommandError::Usage(problem.to_owned()));
     match (plan_args.what.parse::<u64>(), &plan_args.scenario) {
         (Ok(_), _) if plan_args.seed.is_some() => {
-            usage("--seed cannot be used when the argument is already a seed")
+            usage("--seed cannot be used if the positional argument is a seed")
         }
         (Ok(seed), Some(name)) => Ok(SelectedPlan::Scenarios(
             vec![scenarios::named(name)?],
@@ -37,7 +37,9 @@ pub(crate) fn select_plan(plan_args: &PlanSelectionArgs) -> Result<SelectedPlan,
             plan_args.profile.unwrap_or(FuzzProfile::Default),
             seed,
         )),
-        (Err(_), Some(_)) => usage("--scenario requires a seed as the argument, not a plan file"),
+        (Err(_), Some(_)) => {
+            usage("with --scenario, the positional argument must be a seed, not a plan file")
+        }
         (Err(_), None) if plan_args.profile.is_some() => {
             usage("--profile requires a seed as the argument, not a plan file")
         }

@@ -269,7 +269,8 @@ fn print_first_difference(
     if equal == one.len() && equal == other.len() {
         writeln!(
             out,
-            "    the traces match when this run is repeated alone, so it is affected by earlier or concurrent runs"
+            "    both traces match when this run is repeated on its own, so the difference came from other runs in \
+             the same process"
         )?;
         return Ok(());
     }

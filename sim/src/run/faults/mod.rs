@@ -71,7 +71,7 @@ async fn inject(context: &RunContext, fault: &Fault, duration: Option<Duration>,
         // A client rotates through a list of members. A fault happens only once, so it picks one of them at random.
         MemberSelector::Rotate(list) => *rng
             .pick(list)
-            .expect("a validated plan has no empty member list"),
+            .expect("plan validation rejects a fault whose list of target members is empty"),
         members => context.choose(members, &mut 0, rng),
     };
     match &fault.kind {

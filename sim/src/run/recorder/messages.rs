@@ -161,7 +161,7 @@ impl RaftMessageLog {
             return MessageEnd::Lost("message loss".into());
         }
         let timeout_us = u64::try_from(CONNECTION_TIMEOUT.as_micros())
-            .expect("the connection timeout is only a few seconds");
+            .expect("the connection timeout of a few seconds fits in u64 microseconds");
         let closed_at_us = sent.at_us + timeout_us;
         let reasons = [
             (LinkOrMemberOutage::LinkCut(from, to), "partition"),

@@ -485,7 +485,7 @@ fn auto_compaction_revision(command: &Command) -> Option<u32> {
             ..
         } => Some(
             u32::try_from(*revision)
-                .expect("a run has fewer revisions than events, so a revision fits in u32"),
+                .expect("a revision fits in u32, because the number of events in a run is limited"),
         ),
         _ => None,
     }

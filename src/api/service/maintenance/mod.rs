@@ -254,7 +254,7 @@ impl Api {
             header: hashes.header,
             hash: hashes.hash
                 ^ u32::try_from(auth & u64::from(u32::MAX))
-                    .expect("the value is masked to 32 bits"),
+                    .expect("the value fits in u32, because it was just masked to 32 bits"),
         })
     }
 

@@ -39,7 +39,7 @@ impl Api {
         );
         page.gauge(
             "etcd_server_quota_backend_bytes",
-            "Storage quota: maximum size of all keys and values, including old versions.",
+            "Storage quota in bytes. It limits the total size of all keys and values, including old versions.",
             self.node.config().quota_bytes as f64,
         );
     }
@@ -50,17 +50,17 @@ impl Api {
             ("put", "Keys that were written.", &entries.puts),
             (
                 "delete",
-                "Number of delete operations on a key or a key range.",
+                "Number of delete operations. Deleting a range of keys counts as one operation.",
                 &entries.deletions,
             ),
             (
                 "range",
-                "Number of read operations on a key or a key range.",
+                "Number of read operations. Reading a range of keys counts as one operation.",
                 &entries.ranges,
             ),
             (
                 "txn",
-                "Transactions with more than one operation.",
+                "Number of transactions that executed more than one operation.",
                 &entries.transactions,
             ),
         ] {
@@ -83,7 +83,7 @@ impl Api {
         );
         page.gauge(
             "etcd_debugging_mvcc_compact_revision",
-            "The revision of the last compaction; -1 before the first.",
+            "Revision of the last compaction, or -1 if no compaction has happened yet.",
             meta.compact_revision as f64,
         );
         page.gauge(
@@ -107,17 +107,17 @@ impl Api {
         );
         page.gauge(
             "etcd_debugging_mvcc_slow_watcher_total",
-            "Lagging watches that are catching up from the store.",
+            "Number of watches that are behind and are reading past events from the store.",
             watch_counts.slow as f64,
         );
         page.gauge(
             "etcd_debugging_mvcc_pending_events_total",
-            "Number of events that are waiting to be sent to watches.",
+            "Number of events that are waiting to be sent to watchers.",
             watch_counts.pending as f64,
         );
         page.counter(
             "etcd_debugging_mvcc_events_total",
-            "Events that were sent to watches.",
+            "Number of watch events that were sent to clients.",
             metrics.events.get(),
         );
         let entries = &metrics.entries;
@@ -128,17 +128,17 @@ impl Api {
         );
         page.counter(
             "etcd_debugging_lease_revoked_total",
-            "Leases that were revoked by a client or expired.",
+            "Number of leases that have ended, either because a client revoked them or because they expired.",
             entries.leases_revoked.get(),
         );
         page.counter(
             "etcd_debugging_lease_renewed_total",
-            "Lease renewals requested from this member.",
+            "Number of lease renewals that this member has proposed.",
             entries.leases_renewed.get(),
         );
         page.counter(
             "etcd_debugging_server_lease_expired_total",
-            "Expired leases that this member revoked as leader.",
+            "Number of leases that this member revoked, as the leader, because they had expired.",
             entries.leases_expired.get(),
         );
     }

@@ -37,7 +37,7 @@ impl Api {
         );
         page.counters(
             "etcd_network_peer_sent_failures_total",
-            "Number of raft messages to a peer that were dropped.",
+            "Number of raft messages that were dropped instead of being sent to the peer.",
             each("To", |peer| &peer.lost),
         );
         page.histograms(
@@ -50,7 +50,7 @@ impl Api {
         let pair = |remote: &str| labels([("Local", &local), ("Remote", remote)]);
         page.gauges(
             "etcd_network_known_peers",
-            "The peers that this member sends raft messages to.",
+            "The peers that this member sends raft messages to. There is one series per peer, and its value is always 1.",
             peers.iter().map(|(id, _)| (pair(id), 1.0)),
         );
         page.gauges(

@@ -41,7 +41,7 @@ impl Api {
         );
         page.gauge(
             "etcd_server_proposals_pending",
-            "Client proposals that are waiting to be applied.",
+            "Number of client proposals that are waiting to be applied.",
             metrics.proposals.pending() as f64,
         );
         page.counter(
@@ -51,7 +51,7 @@ impl Api {
         );
         page.counter(
             "etcd_server_slow_apply_total",
-            "Batches of log entries that took over 100 ms to apply.",
+            "Number of batches of log entries that took longer than 100 ms to apply.",
             metrics.slow_applies.get(),
         );
         page.counter(
@@ -66,7 +66,7 @@ impl Api {
         );
         page.counter(
             "etcd_server_heartbeat_send_failures_total",
-            "Heartbeats that were dropped because the queue to a follower was full.",
+            "Number of heartbeats that were dropped because the send queue for a follower was full.",
             metrics.lost_heartbeats.get(),
         );
         self.add_version_metrics(page);
@@ -76,13 +76,14 @@ impl Api {
         let id = format!("{:x}", self.node.member_id());
         page.gauges(
             "etcd_server_id",
-            "The member's id, given in a metric label.",
+            "The id of this member. The id is in the server_id label, and the value is always 1.",
             [(labels([("server_id", &id)]), 1.0)],
         );
         let version = self.version().etcd();
         page.gauges(
             "etcd_server_version",
-            "The etcd release whose protocol this member implements, given in a metric label.",
+            "The etcd release whose protocol this member implements. The release is in the server_version label, \
+             and the value is always 1.",
             [(labels([("server_version", version)]), 1.0)],
         );
         // Omit the patch number, as etcd does.
@@ -90,7 +91,8 @@ impl Api {
         let minor = version.rsplit_once('.').map_or(version, |(minor, _)| minor);
         page.gauges(
             "etcd_cluster_version",
-            "The etcd release that all members support, given in a metric label.",
+            "The etcd release that all members support. The release is in the cluster_version label, and the value \
+             is always 1.",
             [(labels([("cluster_version", minor)]), 1.0)],
         );
     }
@@ -119,7 +121,7 @@ impl Api {
         };
         page.gauges(
             "etcd_server_healthcheck",
-            "Latest result of each health check behind /livez and /readyz.",
+            "Latest result of each health check that /livez or /readyz runs.",
             checks().map(|(kind, name, _, is_healthy)| {
                 let labels = labels([("name", name), ("type", kind)]);
                 (labels, f64::from(is_healthy))
@@ -127,7 +129,7 @@ impl Api {
         );
         page.counters(
             "etcd_server_healthchecks_total",
-            "Number of successes and failures of each health check behind /livez and /readyz.",
+            "Number of successes and failures of each health check that /livez or /readyz runs.",
             checks().flat_map(|(kind, name, results, _)| {
                 let statuses = [
                     ("success", &results.successes),

@@ -23,7 +23,7 @@ impl Plan {
         {
             let (low, high) = (span.low, span.high);
             let problem = format!(
-                "must be 0 to {ROW_US_MAX} with the lower bound first, not [{low}, {high}]"
+                "must be a range [low, high] with 0 <= low <= high <= {ROW_US_MAX}, not [{low}, {high}]"
             );
             return invalid("cluster.row_us", problem);
         }

@@ -141,7 +141,7 @@ impl Plan {
         if self.expect.max_gap_ms.is_some() && !retries {
             return invalid(
                 "expect.max_gap_ms",
-                "applies only to clients with retry = true, and the plan has none",
+                "this limit applies only to clients that set retry = true, but the plan has no such client",
             );
         }
         let unknown = |name: &&String| !self.clients.iter().any(|client| client.is_called(name));
@@ -489,8 +489,9 @@ impl Plan {
             ),
             None if self.steps().any(|(_, step)| step.op == Op::AuthEnable {}) => invalid(
                 "liveness",
-                "required when the plan enables auth: name a user with role root and its last password, so that \
-                 the run can verify that the cluster has recovered",
+                "this section is required in a plan that enables auth, so that the simulator can log in at the end \
+                 and verify that the cluster has recovered; name a user with the role root and that user's final \
+                 password",
             ),
             _ => Ok(()),
         }

@@ -50,7 +50,8 @@ pub(super) fn check(field: &str, step: &PlanStep, client: Option<&ClientSpec>) -
     if when.json && client.is_some_and(|client| client.certificate.is_some()) {
         return invalid(
             format!("{field}, json"),
-            "the JSON gateway rejects a client certificate that names a user",
+            "cannot be used by a client that sets `certificate`, because the JSON gateway rejects a client \
+             certificate that names a user",
         );
     }
     Ok(())

@@ -79,7 +79,7 @@ fn invalid_jwt(pass: &ReplayState<'_>, login: u64, index: u64) -> ViolationReaso
             (text, vec![login, ended.call])
         }
         None => (
-            format!("{text}, which was not valid for {user} at that index"),
+            format!("{text}, and that revision was not valid for {user} when the JWT was checked"),
             vec![login],
         ),
     }
@@ -189,8 +189,8 @@ pub(crate) fn revision_not_stale(
     let (claim, login) = (signed.revision, signed.call);
     let now = pass.model.accounts().revision();
     let text = format!(
-        "its JWT (from call {login}) claims auth revision {claim} and the current one is {now}, which does not \
-         justify that error"
+        "its JWT (from call {login}) claims auth revision {claim} and the current one is {now}, so that error does \
+         not apply"
     );
     (text, vec![login])
 }
@@ -213,7 +213,7 @@ fn unrelated_auth_change(
     };
     let by = describe::call(pass.evidence.run.call(last.call));
     let text = format!(
-        "no auth change justifies that error for {user}; the last one was {by} at index {}",
+        "no auth change justifies that error for {user}; the most recent auth change was {by} at index {}",
         last.index
     );
     (text, vec![last.call])

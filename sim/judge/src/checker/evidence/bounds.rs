@@ -164,7 +164,8 @@ impl LogIndexBoundsByCall {
             .entry(position.index)
             .map_or(0, |entry| entry.first_applied.event);
         let sentence = format!(
-            "{} took effect at index {}, although it was sent after call {unseen}, at index {}, had returned",
+            "{} took effect at index {}, although it was sent after call {unseen} had returned, and that call had \
+             seen or written the later index {}",
             describe::call(call),
             position.index,
             seen.index,

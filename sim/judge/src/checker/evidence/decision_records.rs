@@ -21,7 +21,7 @@ pub(crate) fn check(run: &ClientCallTable<'_>, log: &AgreedLog<'_>, findings: &m
     for call in run.calls.values() {
         if call.evaluations > EVALUATIONS_MAX {
             let sentence = format!(
-                "{} was evaluated {} times on n{}, which keeps retrying it",
+                "{} was evaluated {} times on n{}; the member appears to be in an endless retry loop",
                 describe::call(call),
                 call.evaluations,
                 call.member

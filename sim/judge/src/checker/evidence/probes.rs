@@ -59,8 +59,8 @@ pub(crate) fn check(history: &History, log: &AgreedLog<'_>, findings: &mut Check
         {
             let one = entry.applied.member;
             let sentence = format!(
-                "n{member}'s running hash of applied entries at index {index} differs from the one that n{one} had \
-                 at that index"
+                "n{member}'s running hash of applied entries at index {index} differs from the hash that n{one} \
+                 had at the same index"
             );
             findings.violation(event, "P9", &sentence, Vec::new());
         }

@@ -46,8 +46,8 @@ fn check_installed(
     if let Some((name, one, other)) = difference(entry.applied, installed) {
         let first = entry.applied.member;
         let sentence = format!(
-            "n{member} installed a snapshot of index {index} with {name} {other}, but n{first} had {one} when it \
-             applied that index"
+            "n{member} installed a snapshot of index {index} whose {name} is {other}, but the value was {one} when \
+             n{first} applied that index"
         );
         findings.violation(event, "P9", &sentence, Vec::new());
     }

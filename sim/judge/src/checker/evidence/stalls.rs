@@ -51,7 +51,7 @@ pub(super) fn check(
         };
         let sentence = format!(
             "n{member} is stalled: it is running and the faults were healed at {}, but at {} it was still at index \
-             {index} (since {}), while other members had reached index {}",
+             {index} (unchanged since {}), while other members had reached index {}",
             seconds(healed.at_us),
             describe::time(detected_at),
             describe::time(last),

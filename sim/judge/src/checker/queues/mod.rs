@@ -115,7 +115,7 @@ impl LockQueueChecker {
             };
             let why = match (call.op, acquire_target(call.op)) {
                 _ if !may_acquire(pass, call) => {
-                    "its user had lost the permission before its key became first in the queue"
+                    "its user had lost permission for the lock or election before the call's key became first in the queue"
                         .to_owned()
                 }
                 (_, Some((name, _))) => match keys.holder(name) {
@@ -123,7 +123,7 @@ impl LockQueueChecker {
                     None => "the queue was empty".to_owned(),
                 },
                 (Op::Proclaim { .. }, _) => "its key was not the election's leader key".to_owned(),
-                _ => "its key existed throughout the call".to_owned(),
+                _ => "its key was still in the queue and stayed there throughout the call".to_owned(),
             };
             let answered = match is_rejected_proclaim(call.op, outcome) {
                 true => {

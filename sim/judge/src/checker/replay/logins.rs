@@ -50,7 +50,7 @@ pub(super) fn apply_login(
             Some(Refusal::NotEnabled) if !enabled => None,
             Some(Refusal::NotEnabled) => Some((
                 "P5",
-                "was refused as if auth were disabled, but it was enabled".to_owned(),
+                "was refused as if auth were disabled, but auth was enabled".to_owned(),
             )),
             Some(Refusal::TooManyTokens) if !pass.model.can_issue_token(user) => None,
             Some(Refusal::TooManyTokens) => Some((
@@ -87,7 +87,7 @@ pub(super) fn apply_login(
 
 fn wrong_password(user: &str, password: &str) -> LoginViolation {
     let problem = format!(
-        "issued a token for password `{password}`, which was not {user}'s at any time during the call"
+        "issued a token for password `{password}`, which was not {user}'s password at any time during the call"
     );
     ("P5", problem)
 }

@@ -21,7 +21,7 @@ pub(super) fn report_unknown_decision(
 ) -> ModelDivergence {
     let decision = entry.applied.decision.escape_debug();
     let sentence = format!(
-        "{} had the result `{decision}` at index {}, which the model does not know",
+        "{} had the result `{decision}` at index {}, but the checker's reference model does not know this result",
         describe::call(call),
         entry.applied.index
     );

@@ -132,7 +132,8 @@ impl<'p, 'e> RevisionTimeline<'p, 'e> {
                 let (least_us, _) = drift_bounds(u128::from(ms) * 1000, self.rules());
                 (kept_us.saturating_add(ROUNDING_US) < least_us).then(|| {
                     let why = format!(
-                        "the revision before that one was still the latest only {} ms earlier, and the retention is {ms} ms",
+                        "the compaction removed a revision that had still been the latest revision {} ms earlier, \
+                         and the retention is {ms} ms",
                         kept_us / 1000
                     );
                     too_early(entry, &why)
@@ -193,8 +194,8 @@ impl<'p, 'e> RevisionTimeline<'p, 'e> {
                 Retention::Revisions(count) => format!("{count} revisions"),
             };
             let sentence = format!(
-                "the cluster had not compacted up to revision {due} at {}, although revision {revision} was \
-                 written at {}, the retention is {kept} and the cluster was stable for {} ms",
+                "the cluster had not compacted up to revision {due} at {}, which is too late: revision {revision} \
+                 was written at {}, the retention is {kept}, and the cluster had been stable for {} ms",
                 describe::time(detected_at),
                 describe::time(entry.first_applied),
                 length_us / 1000

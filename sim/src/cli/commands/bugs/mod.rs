@@ -56,7 +56,7 @@ pub(crate) fn execute(
         let found = seeds_to_find.len();
         writeln!(
             out,
-            "{found} of {total} planted bugs were detected by one of their expected properties"
+            "detected {found} of {total} planted bugs (a bug counts only if it violated a property that is listed for it)"
         )?;
         if bugs_args.random && found > 0 {
             seeds_to_find.sort_unstable();

@@ -86,8 +86,8 @@ pub(super) fn format_row(line: &BugDetectionResult, args: &ValidatedArgs) -> Str
         format!("{runs} run(s)")
     });
     format!(
-        "{bug}: found by {property} in {scenario}, first with seed {seed} after {seconds:.2} s; detected in {} of \
-         {} runs; median runs needed to detect it: {median}\n    {sentence}",
+        "{bug}: detected as a violation of {property} in {scenario}, first with seed {seed} after {seconds:.2} s; \
+         detected in {} of {} runs; median runs needed to detect it: {median}\n    {sentence}",
         line.runs_found, line.runs
     )
 }

@@ -111,8 +111,7 @@ pub(super) fn check(
                 writeln!(out, "this history does not show the planted bug {bug}")?;
             }
             if verdict.kind == VerdictKind::Ok && is_only_file {
-                let expected =
-                    "not checked (use the `run` command): the scenario's own expectations";
+                let expected = "this command did not check (use the `run` command for that): the expectations in the scenario file";
                 let liveness_note = match history.end() {
                     Some(_) => "",
                     None => ", and whether the cluster recovered after the faults",
@@ -122,8 +121,8 @@ pub(super) fn check(
             if staleness.calls > 0 {
                 writeln!(
                     out,
-                    "{} serializable reads were still allowed after the caller's access had been revoked, up to {} \
-                     ms and {} log entries after the revocation",
+                    "{} serializable reads succeeded after the caller's access had been revoked; such reads came \
+                     at most {} ms and {} log entries after the revocation",
                     staleness.calls, staleness.max_ms, staleness.max_entries
                 )?;
             }

@@ -117,7 +117,8 @@ impl EtcdSnapshotMetadata {
             .chain(others)
             .collect();
         if may_have_v2 {
-            remarks.push("any keys of etcd's v2 API are not restored, because etcd's snapshots never contain them".to_owned());
+            remarks.push("keys written through etcd's v2 API, if there were any, are not restored, because etcd's snapshots \
+             never contain them".to_owned());
         }
         Ok(EtcdSnapshotMetadata {
             rows,

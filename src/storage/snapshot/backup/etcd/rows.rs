@@ -47,7 +47,7 @@ impl InMemoryBoltBucket {
         let number = value.first_chunk().map(|bytes| i64::from_be_bytes(*bytes));
         match number.filter(|number| (0..=NUMBER_MAX).contains(number)) {
             None => Err(BackupError::Damaged(
-                "a stored number is truncated or out of range",
+                "a stored counter or revision has too few bytes or is out of range",
             )),
             valid => Ok(valid),
         }
