@@ -19,7 +19,7 @@ pub enum ProposalRejection {
     #[error("can only promote a learner member which is in sync with leader")]
     LearnerLags,
     /// The proposal needs a recent Gatehouse version, but some members still run an older one.
-    #[error("this request is not supported until every member runs the newest version")]
+    #[error("not capable until every member runs the newest version")]
     OlderMembers,
 }
 
