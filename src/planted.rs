@@ -4,6 +4,8 @@
 //!
 //! The active bug is thread-local, because each simulation runs on one thread. Bug names must stay stable: they appear
 //! on the command line (`--bug authn-changepw-toctou/a`), in reports and in stored plans.
+//!
+//! The file is long because it is the one list of all planted bugs.
 
 /// A planted bug: a known bug that the simulator can switch on in the server, to test that the history checker detects
 /// it.

@@ -1,19 +1,17 @@
 //! The handle through which the rest of the server uses a running member.
 
 use super::conf_change::{ProposalRejection, conf_change};
-use super::digests::StateHashHistory;
 use super::event::EventLoopInput;
-use super::lease::SharedLeaseDeadlines;
 use super::proposal::send_state::ProposalSendState;
-use super::proposal::{Proposal, ProposalOutcome, RequestIdGenerator};
+use super::proposal::{Proposal, ProposalOutcome};
+use super::shared::SharedNodeState;
 use super::startup::StartupCatchUpTracker;
-use super::token::uses::RecentlyUsedTokens;
 use super::versions::{needs_newer_cluster, required_cluster_version};
 use super::{NodeStatus, OpenWatches, ReadView};
 use crate::config::{Config, REQUEST_BYTES_MAX};
 use crate::metrics::MemberMetrics;
 use crate::observer::Observer;
-use crate::platform::{BackgroundPool, Clock, WatchedValue};
+use crate::platform::{BackgroundPool, WatchedValue};
 use crate::state::{
     Alarm, AlarmChange, Caller, Command, MemberOp, MemberPublish, Op, State, TokenKey, Version,
 };
@@ -21,7 +19,7 @@ use crate::storage::BackupStream;
 use crate::wire::entry;
 use bytes::Bytes;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::sync::{Semaphore, SemaphorePermit, mpsc, oneshot, watch};
 use tokio::time::Instant;
@@ -49,54 +47,6 @@ struct NodeInner {
     startup: StartupCatchUpTracker,
     proposals: Semaphore,
     reads: Semaphore,
-}
-
-/// State that the request handlers and the event loop both access directly, instead of communicating through the event
-/// loop's queue.
-#[derive(Clone)]
-pub(super) struct SharedNodeState {
-    pub(super) request_ids: Arc<RequestIdGenerator>,
-    pub(super) token_uses: Arc<RecentlyUsedTokens>,
-    pub(super) lease_clock: Arc<SharedLeaseDeadlines>,
-    pub(super) watches: Arc<OpenWatches>,
-    pub(super) digests: Arc<StateHashHistory>,
-    pub(super) metrics: Arc<MemberMetrics>,
-    /// Gatehouse version of this member.
-    pub(super) version: Version,
-    /// Whether the store is being defragmented.
-    pub(super) is_defragmenting: WatchedValue<bool>,
-    /// Read index for a cluster that has only one member. Linearizable reads use it instead of making a ReadIndex
-    /// request.
-    ///
-    /// It equals the applied index if this member is the leader of a single-member cluster and has applied an entry
-    /// from its current term. In all other cases it is 0, which means that a ReadIndex request is needed.
-    pub(super) single_member_read_index: Arc<AtomicU64>,
-}
-
-impl SharedNodeState {
-    /// Creates the state that the request handlers share with the event loop. `first` is a snapshot of the member's
-    /// state at startup. `boot_nonce` is a random number that is chosen each time the member starts.
-    pub(super) fn new(
-        config: &Config,
-        version: Version,
-        first: Arc<ReadView>,
-        boot_nonce: u64,
-        clock: &Clock,
-        defragments: WatchedValue<bool>,
-    ) -> SharedNodeState {
-        let state = &first.state;
-        SharedNodeState {
-            request_ids: Arc::new(RequestIdGenerator::from(boot_nonce)),
-            token_uses: Arc::default(),
-            lease_clock: Arc::new(SharedLeaseDeadlines::new(clock.clone(), state)),
-            digests: Arc::new(StateHashHistory::new(&state.meta())),
-            watches: Arc::new(OpenWatches::new(first, config.watch.rechecks)),
-            metrics: Arc::default(),
-            version,
-            is_defragmenting: defragments,
-            single_member_read_index: Arc::default(),
-        }
-    }
 }
 
 /// Reason why a member could not return a result for a request, such as a timeout or the lack of a leader.

@@ -22,6 +22,7 @@ mod member;
 mod open_store;
 mod peer;
 mod proposal;
+mod shared;
 mod snapshot;
 mod startup;
 mod ticker;

@@ -21,8 +21,8 @@ use crate::message_hooks::{
 use crate::metrics::{MemberMetrics, PeerMetrics};
 use crate::node::conf_change::ProposalAppendOutcome;
 use crate::node::event::EventLoopInput;
-use crate::node::handle::SharedNodeState;
 use crate::node::proposal::OutgoingProposal;
+use crate::node::shared::SharedNodeState;
 use crate::node::snapshot::offers::SnapshotOffer;
 use crate::node::snapshot::sender::SnapshotTransfer;
 use crate::pb::gatehousepb::ForwardRequest;

@@ -10,7 +10,7 @@ use crate::node::ReadView;
 use crate::node::conf_change::{ProposalAppendOutcome, conf_change};
 use crate::node::digests::StateHashHistory;
 use crate::node::event::{EventLoopInput, ForwardedProposal};
-use crate::node::handle::SharedNodeState;
+use crate::node::shared::SharedNodeState;
 use crate::node::versions::{check_readable, handshake, required_cluster_version};
 use crate::pb::gatehousepb::peer_server::{Peer, PeerServer};
 use crate::pb::gatehousepb::{

@@ -9,6 +9,8 @@
 //! way while its syncs are still in progress.
 //!
 //! Other faults are in `sim_faults.rs`. Syncs that falsely report success and lost directory entries are not modelled.
+//!
+//! The file is long because writes, syncs, renames and crashes all change one state under one lock.
 
 use super::batch::SimWriteBatch;
 use super::content::SimFileContent;

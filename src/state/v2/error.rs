@@ -11,7 +11,7 @@ pub enum V2Rejection {
     Denied,
     /// The request was not executed and must be retried, so that the caller's password is verified again. After the
     /// receiving member checked the request, either the password was changed or auth was enabled.
-    #[error("the caller's credentials must be verified again")]
+    #[error("the credentials have to be looked at again")]
     Again,
     /// The operation on a key or directory failed.
     #[error(transparent)]

@@ -9,12 +9,14 @@ mod compare;
 mod message;
 mod op;
 mod options;
+mod response;
 mod v2;
 
 pub use compare::{Compare, Condition, Operand, Relation};
 pub use message::{MessageEnd, Messages};
 pub use op::{HealthProbe, Op, place_key};
 pub use options::{GetOptions, PutOptions, SortBy, WatchOptions};
+pub use response::{AuthStatus, Change, Grant, GrantKind, Outcome, Pair, Reply, Watched};
 pub use v2::V2Ask;
 
 use crate::text::Text;
@@ -483,154 +485,4 @@ fn is_zero_count(number: &u64) -> bool {
 )]
 fn is_zero_revision(number: &u32) -> bool {
     *number == 0
-}
-
-/// Outcome of a call, as its client saw it.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(tag = "outcome", rename_all = "kebab-case")]
-pub enum Outcome {
-    /// The call succeeded with this response.
-    Ok(Box<Reply>),
-    /// The call was rejected and definitely had no effect.
-    Refused {
-        /// Name of the gRPC status code, such as `PermissionDenied`.
-        code: Text,
-        /// Error message from the member.
-        message: Text,
-    },
-    /// The outcome is indeterminate, for example because the response was lost. The call may have taken effect, may
-    /// take effect later, or may never take effect.
-    Unknown {
-        /// Name of the gRPC status code.
-        code: Text,
-        /// Error message from the transport or the member.
-        message: Text,
-    },
-}
-
-/// Content of a successful response. Fields that do not apply to the call are empty.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields, default)]
-pub struct Reply {
-    /// Key-value revision in the response header.
-    #[serde(skip_serializing_if = "is_zero")]
-    pub revision: i64,
-    /// For a range read, the key-value pairs that it returned. For a put or a delete, the affected pairs as they were
-    /// before the write.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub kvs: Vec<Pair>,
-    /// For a range read, the number of keys in the range. For a delete, the number of keys that were deleted.
-    #[serde(skip_serializing_if = "is_zero")]
-    pub count: i64,
-    /// For a transaction, whether its comparisons succeeded.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub succeeded: Option<bool>,
-    /// Responses to the operations of a transaction.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub responses: Vec<Reply>,
-    /// The names that a call returned as a list. Depending on the call, they are user names, role names, the keys
-    /// attached to a lease, or lease ids.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub names: Vec<Text>,
-    /// For a RoleGet call, the permissions of the role.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub permissions: Vec<Grant>,
-    /// The response's content if the call is an AuthStatus call. `None` for all other calls.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub auth: Option<AuthStatus>,
-    /// The TTL that was granted for a lease, in seconds. If the lease does not exist, a LeaseKeepAlive response holds 0
-    /// here, and a LeaseTimeToLive response holds -1.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub ttl: Option<i64>,
-    /// For a watch call, the events that the watch received and how it ended. The `revision` field of such a response
-    /// holds the revision at which the watch was created.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub watched: Option<Box<Watched>>,
-}
-
-/// The result of a watch call: the events that the client received, and how the watch ended.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields, default)]
-pub struct Watched {
-    /// Events in the order in which they were received.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub changes: Vec<Change>,
-    /// The error message with which the member cancelled the watch, or `None` if the member did not cancel it.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub ended: Option<Text>,
-    /// Whether the client closed the watch itself because the planned duration was over.
-    ///
-    /// If this is false and `ended` is `None`, then neither side closed the watch: the stream broke. Any later events
-    /// are then unknown.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub left: bool,
-}
-
-/// A watch event: a put or a deletion of one key.
-#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Change {
-    /// Key-value revision of the change.
-    pub revision: i64,
-    /// Key that was written or deleted.
-    pub key: Text,
-    /// New value of the key, or `None` if the key was deleted.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub value: Option<Text>,
-}
-
-fn is_zero(number: &i64) -> bool {
-    *number == 0
-}
-
-/// A key-value pair with its revisions and version.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Pair {
-    /// The key.
-    pub key: Text,
-    /// The value.
-    pub value: Text,
-    /// Revision of the put that created the key.
-    pub create_revision: i64,
-    /// Revision of the last put.
-    pub mod_revision: i64,
-    /// Number of puts since the key was created.
-    pub version: i64,
-}
-
-/// A role's permission for a key or a range of keys.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Grant {
-    /// Type of access: `read`, `write` or `readwrite`.
-    pub kind: GrantKind,
-    /// First key of the range.
-    pub key: Text,
-    /// Exclusive end of the key range. An empty string selects only `key`. The string `\u0000` (one zero byte) selects
-    /// all keys from `key` onwards.
-    #[serde(default, skip_serializing_if = "Text::is_empty")]
-    pub range_end: Text,
-}
-
-/// Type of access that a permission grants.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum GrantKind {
-    /// Read access.
-    Read,
-    /// Write access.
-    Write,
-    /// Read and write access.
-    Readwrite,
-}
-
-/// Response to AuthStatus.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct AuthStatus {
-    /// Whether auth is enabled.
-    pub enabled: bool,
-    /// The cluster's auth revision, which is etcd's counter of changes to users, roles and permissions.
-    pub revision: u64,
 }

@@ -2,8 +2,8 @@
 
 use super::compare::{Compare, Operand};
 use super::options::{GetOptions, PutOptions, WatchOptions};
+use super::response::{Grant, is_zero};
 use super::v2::V2Ask;
-use super::{Grant, is_zero};
 use crate::text::Text;
 use serde::{Deserialize, Serialize};
 

@@ -1,6 +1,6 @@
 //! The less common options of puts, reads and watches.
 
-use super::is_zero;
+use super::response::is_zero;
 use crate::text::Text;
 use serde::{Deserialize, Serialize};
 

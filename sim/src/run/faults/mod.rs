@@ -76,14 +76,8 @@ async fn inject(context: &RunContext, fault: &Fault, duration: Option<Duration>,
     };
     match &fault.kind {
         FaultKind::Kill { member } => {
-            on_member(
-                cluster,
-                pick(member),
-                duration,
-                SimulatedCluster::kill,
-                SimulatedCluster::restart,
-            )
-            .await;
+            let (begin, end) = (SimulatedCluster::kill, SimulatedCluster::restart);
+            on_member(cluster, pick(member), duration, begin, end).await;
         }
         FaultKind::Restart { member, version } => {
             let member = pick(member);
@@ -94,25 +88,13 @@ async fn inject(context: &RunContext, fault: &Fault, duration: Option<Duration>,
         }
         FaultKind::Join { member } => cluster.start_spare(*member),
         FaultKind::Pause { member } => {
-            on_member(
-                cluster,
-                pick(member),
-                duration,
-                SimulatedCluster::pause,
-                SimulatedCluster::resume,
-            )
-            .await;
+            let (begin, end) = (SimulatedCluster::pause, SimulatedCluster::resume);
+            on_member(cluster, pick(member), duration, begin, end).await;
         }
         FaultKind::Resume { member } => cluster.resume(pick(member)),
         FaultKind::Isolate { member } => {
-            on_member(
-                cluster,
-                pick(member),
-                duration,
-                SimulatedCluster::isolate,
-                SimulatedCluster::rejoin,
-            )
-            .await;
+            let (begin, end) = (SimulatedCluster::isolate, SimulatedCluster::rejoin);
+            on_member(cluster, pick(member), duration, begin, end).await;
         }
         FaultKind::CutOff { member, direction } => {
             let member = pick(member);

@@ -14,8 +14,10 @@
 //!   revision that another call is known to have created.
 //! - A state is skipped if it was reached before with the same required calls and a subset of the optional ones.
 //!
-//! The search uses an explicit stack of frames, so that long histories cannot overflow the call stack. The file is long
-//! because the stack, the unplaced calls and the lookahead into slices depend on each other at every step.
+//! The search uses an explicit stack of frames, so that long histories cannot overflow the call stack.
+//!
+//! The file is long because the stack, the unplaced calls and the lookahead into slices depend on each other at every
+//! step.
 
 mod candidates;
 mod placement;

@@ -5,7 +5,7 @@ use super::super::error::BackupError;
 use super::version::{EtcdKeyBucketRow, EtcdRevisionKey};
 use crate::bolt::{BoltDatabase, BoltValue, BucketCursor, BucketLocation};
 use crate::state::KvRevision;
-use crate::storage::load::RevisionGapChecker;
+use crate::storage::revision_gaps::RevisionGapChecker;
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::io::{Read, Seek};

@@ -1,0 +1,61 @@
+//! State that a member's request handlers share with its event loop.
+
+use super::digests::StateHashHistory;
+use super::lease::SharedLeaseDeadlines;
+use super::proposal::RequestIdGenerator;
+use super::token::uses::RecentlyUsedTokens;
+use super::{OpenWatches, ReadView};
+use crate::config::Config;
+use crate::metrics::MemberMetrics;
+use crate::platform::{Clock, WatchedValue};
+use crate::state::Version;
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+
+/// State that the request handlers and the event loop both access directly, instead of communicating through the event
+/// loop's queue.
+#[derive(Clone)]
+pub(super) struct SharedNodeState {
+    pub(super) request_ids: Arc<RequestIdGenerator>,
+    pub(super) token_uses: Arc<RecentlyUsedTokens>,
+    pub(super) lease_clock: Arc<SharedLeaseDeadlines>,
+    pub(super) watches: Arc<OpenWatches>,
+    pub(super) digests: Arc<StateHashHistory>,
+    pub(super) metrics: Arc<MemberMetrics>,
+    /// Gatehouse version of this member.
+    pub(super) version: Version,
+    /// Whether the store is being defragmented.
+    pub(super) is_defragmenting: WatchedValue<bool>,
+    /// Read index for a cluster that has only one member. Linearizable reads use it instead of making a ReadIndex
+    /// request.
+    ///
+    /// It equals the applied index if this member is the leader of a single-member cluster and has applied an entry
+    /// from its current term. In all other cases it is 0, which means that a ReadIndex request is needed.
+    pub(super) single_member_read_index: Arc<AtomicU64>,
+}
+
+impl SharedNodeState {
+    /// Creates the state that the request handlers share with the event loop. `first` is a snapshot of the member's
+    /// state at startup. `boot_nonce` is a random number that is chosen each time the member starts.
+    pub(super) fn new(
+        config: &Config,
+        version: Version,
+        first: Arc<ReadView>,
+        boot_nonce: u64,
+        clock: &Clock,
+        defragments: WatchedValue<bool>,
+    ) -> SharedNodeState {
+        let state = &first.state;
+        SharedNodeState {
+            request_ids: Arc::new(RequestIdGenerator::from(boot_nonce)),
+            token_uses: Arc::default(),
+            lease_clock: Arc::new(SharedLeaseDeadlines::new(clock.clone(), state)),
+            digests: Arc::new(StateHashHistory::new(&state.meta())),
+            watches: Arc::new(OpenWatches::new(first, config.watch.rechecks)),
+            metrics: Arc::default(),
+            version,
+            is_defragmenting: defragments,
+            single_member_read_index: Arc::default(),
+        }
+    }
+}
