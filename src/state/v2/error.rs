@@ -115,3 +115,32 @@ pub enum AuthError {
     #[error("A pattern must not be empty.")]
     EmptyPattern,
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Members of different releases hash these texts, so a changed text would look like diverged data.
+    #[test]
+    fn hashed_error_texts_are_those_of_earlier_releases() {
+        let missing = KeyError {
+            fault: KeyErrorKind::NotFound,
+            cause: "/a".to_owned(),
+            index: 1,
+        };
+        for (rejection, text) in [
+            (V2Rejection::Denied, "Insufficient credentials"),
+            (
+                V2Rejection::Again,
+                "the credentials have to be looked at again",
+            ),
+            (missing.into(), "NotFound: /a"),
+            (
+                AuthError::EmptyPattern.into(),
+                "A pattern must not be empty.",
+            ),
+        ] {
+            assert_eq!(rejection.to_string(), text);
+        }
+    }
+}
